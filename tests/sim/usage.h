@@ -31,6 +31,8 @@ static const char sim_usage_of_features[] =
     "\n"
     "  --registers          competing proposers, late attempts and imports\n"
     "                       (checkers/register_checker.h)\n"
+    "  --transactions *     registers, with commits and snapshots beside single requests\n"
+    "                       (transactions/transactions.h)\n"
     "  --deltas *           with --registers, deltas even for registers with few receipts\n"
     "  --comparisons *      with --registers, proposers often read as they do on full disks\n"
     "  --register-listings *\n"

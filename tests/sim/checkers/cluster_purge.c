@@ -103,7 +103,10 @@ void cluster_on_purge(void *context, const struct driver_part *part,
         if (!cluster_peek(part, &answer->items[i], &record))
             continue; /* damaged: the other owners show it */
         if (record.record.key.bucket.size == 0 && record.record.object.size > 0) {
-            register_checker_purged(cluster, machine, &record.record);
+            /* A strip only has an overdue transaction finished. */
+            if (answer->kind == PURGE_ERASE ||
+                !register_state_has_transaction(register_state_of(record.record.object)))
+                register_checker_purged(cluster, machine, &record.record);
             continue;
         }
         if (types_key_find(&record.record.key) >= 0) {

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Keeps the history of each register, and checks what can be judged when an answer arrives. */
+#include "proto/model/transaction_state.h"
 #include "tests/sim/world/cluster.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { PROMISE = 18, ROUNDING_MS = 2 };
+enum { ROUNDING_MS = 2 };
 
 unsigned register_names[REGISTER_KEYS];
 
@@ -28,7 +29,7 @@ static void report(struct sim_cluster *cluster, unsigned key, uint64_t at_us, co
 {
     if (cluster->checker.failed)
         return;
-    checker_broken(&cluster->checker, PROMISE, -1, "register %s: %s",
+    checker_broken(&cluster->checker, REGISTERS_PROMISE, -1, "register %s: %s",
                    ledger_key_name(register_names[key]), text);
     history_print(&cluster->register_checker.keys[key].history, at_us);
 }
@@ -89,6 +90,24 @@ static void note_effect(struct sim_cluster *cluster, unsigned key, struct histor
     }
 }
 
+static void note_receipt(struct sim_cluster *cluster, unsigned key, struct history_op *op,
+                         bool wrote, uint64_t version, int64_t sum)
+{
+    if (op->transaction > 0)
+        transaction_has_receipt(cluster, op->transaction, wrote, version);
+    else
+        note_effect(cluster, key, op, wrote ? version : 0, sum);
+}
+
+/* A get waits for a pending change, and for an intent beneath which the value has expired. */
+static bool blocks_gets(const struct register_view *view)
+{
+    struct intent intent;
+
+    return intent_decode(view->intent, &intent) &&
+           (register_action_writes(intent.action) || (intent.version > 0 && !view->has_value));
+}
+
 void register_checker_chosen(struct sim_cluster *cluster, unsigned key,
                              const struct register_view *view)
 {
@@ -107,7 +126,8 @@ void register_checker_chosen(struct sim_cluster *cluster, unsigned key,
         register_broken(cluster, key, "a majority has malformed receipts");
     if (view->has_value && !history_value_decode(view->value, &get.value))
         register_broken(cluster, key, "a majority has a value that nobody wrote");
-    (void)history_add(&held->history, &get);
+    if (!blocks_gets(view))
+        (void)history_add(&held->history, &get);
     cluster->register_checker.states++;
     for (struct reader reader = {.rest = buffer_bytes(&receipts)}; reader.rest.size > 0;) {
         const struct request_id *id = (const void *)reader_bytes(&reader, sizeof(*id)).data;
@@ -116,8 +136,8 @@ void register_checker_chosen(struct sim_cluster *cluster, unsigned key,
         const uintptr_t number = id ? (uintptr_t)map_get(&held->writes, name_of(id)) : 0;
 
         if (number > 0 && request_id_compare(&held->history.ops[number - 1].id, id) == 0)
-            note_effect(cluster, key, &held->history.ops[number - 1], wrote ? version : 0,
-                        (int64_t)sum);
+            note_receipt(cluster, key, &held->history.ops[number - 1], wrote, version,
+                         (int64_t)sum);
     }
 }
 
@@ -181,10 +201,11 @@ static bool is_cut_off(const struct sim_cluster *cluster, const struct register_
     return cluster->regions.has_commands || 2 * reached <= cluster->regions.founded;
 }
 
-static void check_failure(struct sim_cluster *cluster, unsigned key, const struct history_op *op,
-                          const struct register_answer *answer)
+void register_checker_failed(struct sim_cluster *cluster, unsigned key, unsigned index,
+                             const struct register_answer *answer)
 {
     const struct history *history = &cluster->register_checker.keys[key].history;
+    const struct history_op *op = &history->ops[index];
 
     if (answer->after_ms > 0 && !may_be_forgotten(cluster, history, op))
         register_broken(cluster, key, "the id of caller %u is too old within the limits",
@@ -206,7 +227,7 @@ void register_checker_answered(struct sim_cluster *cluster, unsigned key, unsign
 
     op->error = answer->error;
     if (answer->outcome == HISTORY_UNKNOWN || answer->outcome == HISTORY_REFUSED)
-        check_failure(cluster, key, op, answer);
+        register_checker_failed(cluster, key, index, answer);
     if (answer->outcome == HISTORY_UNKNOWN)
         return;
     if (!held->excused_us)
@@ -240,24 +261,30 @@ void register_checker_resume(struct sim_cluster *cluster, unsigned key, struct h
     held->purged_version = held->excused_us = held->losers = 0;
 }
 
+struct history_limits register_checker_limits(const struct sim_cluster *cluster, unsigned key)
+{
+    const struct register_checker *checker = &cluster->register_checker;
+    const uint32_t epoch_versions = cluster->driver.config.register_epoch_versions;
+
+    return (struct history_limits){
+        .until_us = checker->keys[key].excused_us ? checker->keys[key].excused_us : HISTORY_NEVER,
+        .clocks_us = (uint64_t)(checker->ahead_ms - checker->behind_ms) * 1000,
+        .epoch_versions = epoch_versions ? epoch_versions : REGISTER_EPOCH_VERSIONS};
+}
+
 bool register_checker_histories(struct sim_cluster *cluster)
 {
     struct register_checker *checker = &cluster->register_checker;
-    const uint32_t epoch_versions = cluster->driver.config.register_epoch_versions;
-    struct history_limits limits = {
-        .clocks_us = (uint64_t)(checker->ahead_ms - checker->behind_ms) * 1000,
-        .epoch_versions = epoch_versions ? epoch_versions : REGISTER_EPOCH_VERSIONS};
 
     checker->unknown = 0;
     checker->excused = checker->excused_before;
     for (unsigned key = 0; key < REGISTER_KEYS; key++) {
         const struct history *history = &checker->keys[key].history;
+        const struct history_limits limits = register_checker_limits(cluster, key);
         const struct history_op *op;
         const char *wrong;
         char text[256];
 
-        limits.until_us =
-            checker->keys[key].excused_us ? checker->keys[key].excused_us : HISTORY_NEVER;
         for (unsigned i = 0; i < history->count; i++) {
             op = &history->ops[i];
             checker->unknown += op->outcome == HISTORY_UNKNOWN && op->method != RPC_REGISTER_GET;

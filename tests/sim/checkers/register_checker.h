@@ -26,7 +26,7 @@
 #include "tests/sim/checkers/register_history.h"
 #include "tests/sim/driver/driver.h"
 
-enum { REGISTER_KEYS = 3 };
+enum { REGISTER_KEYS = 3, REGISTERS_PROMISE = 18 };
 
 struct sim_cluster;
 
@@ -107,6 +107,9 @@ unsigned register_checker_begin(struct sim_cluster *cluster, unsigned key,
                                 const struct history_op *op);
 void register_checker_answered(struct sim_cluster *cluster, unsigned key, unsigned index,
                                const struct register_answer *answer);
+/* Checks that the request may fail in this way. register_checker_answered does so by itself. */
+void register_checker_failed(struct sim_cluster *cluster, unsigned key, unsigned index,
+                             const struct register_answer *answer);
 /* A get could show this state now. It becomes part of the history. */
 void register_checker_chosen(struct sim_cluster *cluster, unsigned key,
                              const struct register_view *view);
@@ -115,6 +118,7 @@ void register_checker_applied(struct sim_cluster *cluster, const struct request_
                               bool changed);
 /* Ends the key's excuse. Its history begins anew with this put, which has just succeeded. */
 void register_checker_resume(struct sim_cluster *cluster, unsigned key, struct history_op put);
+struct history_limits register_checker_limits(const struct sim_cluster *cluster, unsigned key);
 bool register_checker_histories(struct sim_cluster *cluster); /* false: one is not linearizable */
 
 /* From the driver (register_copies.c). */

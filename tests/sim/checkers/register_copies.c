@@ -88,7 +88,7 @@ static bool is_running(const struct sim_cluster *cluster, const struct register_
 
 /* --- limits --------------------------------------------------------------------------------- */
 
-static void excuse(struct sim_cluster *cluster, unsigned key, enum excuse why)
+static void excuse_one(struct sim_cluster *cluster, unsigned key, enum excuse why)
 {
     struct register_key *held = &cluster->register_checker.keys[key];
 
@@ -99,6 +99,16 @@ static void excuse(struct sim_cluster *cluster, unsigned key, enum excuse why)
     if (cluster->options.log)
         printf("%11.6f register %s is excused: %s\n", (double)cluster->heap.now_us / 1e6,
                ledger_key_name(register_names[key]), excuse_name(why));
+}
+
+/* A register that loses an intent or a decision can leave the others with half a transaction. */
+static void excuse(struct sim_cluster *cluster, unsigned key, enum excuse why)
+{
+    const unsigned shared = cluster->options.transactions ? cluster->registers.style.keys : 0;
+
+    excuse_one(cluster, key, why);
+    for (unsigned other = 0; key < shared && other < shared; other++)
+        excuse_one(cluster, other, EXCUSE_TRANSACTION_TORN);
 }
 
 /* Every quorum then has a majority of the owners in another region. */
@@ -350,6 +360,9 @@ static void print_record(const struct sim_cluster *cluster, unsigned machine, un
     if (register_view_of(record->state, &view))
         printf(" version %" PRIu64 " %.*s", view.version, (int)view.value.size,
                (const char *)view.value.data);
+    if (register_state_has_transaction(record->state))
+        printf(" with%s%s", view.intent.size ? " intent" : "",
+               view.decisions.size ? " decision" : "");
     printf("\n");
 }
 
@@ -413,6 +426,8 @@ void register_checker_purged(struct sim_cluster *cluster, unsigned machine,
     print_record(cluster, machine, key, "erases", &record);
     if (view.has_value && view.expires_ms == 0)
         register_broken(cluster, key, "node %u purges a value that never expires", machine);
+    if (view.intent.size + view.decisions.size > 0)
+        register_broken(cluster, key, "node %u purges an intent or a decision", machine);
     held->purged_version = MAX(held->purged_version, view.version);
     held->purged_expiry_ms =
         MAX(held->purged_expiry_ms, MAX(view.expires_ms, emptied_ms(held, &record)));

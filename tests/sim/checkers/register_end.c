@@ -98,6 +98,18 @@ static bool keeps_expired(const struct sim_cluster *cluster, unsigned key, uint6
     return false;
 }
 
+static bool is_unfinished(const struct sim_cluster *cluster, unsigned key, uint64_t wall_ms)
+{
+    (void)wall_ms;
+    for (unsigned i = 0; i < cluster->driver.nodes; i++) {
+        const struct register_view *view = &cluster->register_checker.keys[key].copies[i].view;
+
+        if (driver_is_member(&cluster->driver, i) && view->intent.size + view->decisions.size > 0)
+            return true;
+    }
+    return false;
+}
+
 static bool await_none(struct sim_cluster *cluster, unsigned keys,
                        bool (*has)(const struct sim_cluster *, unsigned, uint64_t),
                        const char *complaint)
@@ -133,13 +145,26 @@ static bool import_lease(struct sim_cluster *cluster)
            await_none(cluster, 1, keeps_expired, "an imported value keeps its bytes");
 }
 
+/* The nodes must end all transactions before anybody uses the registers again. */
+static bool end_transactions(struct sim_cluster *cluster, unsigned keys)
+{
+    if (!cluster->options.transactions)
+        return true;
+    for (unsigned key = 0; key < keys; key++)
+        if (!give_up_if_lost(cluster, key))
+            return false;
+    return await_none(cluster, keys, is_unfinished, "an intent or a decision remains") &&
+           transactions_judge(cluster);
+}
+
 bool register_checker_end(struct sim_cluster *cluster)
 {
     const unsigned keys = cluster->register_checker.enabled ? cluster->registers.style.keys : 0;
 
     cluster->registers.style.held_per_million = cluster->registers.style.hasty_per_million = 0;
     cluster->registers.style.rival_per_million = 0;
-    if (!await_none(cluster, keys, keeps_expired, "an expired value keeps its bytes"))
+    if (!end_transactions(cluster, keys) ||
+        !await_none(cluster, keys, keeps_expired, "an expired value keeps its bytes"))
         return false;
     for (unsigned key = 0; key < keys; key++)
         if (!give_up_if_lost(cluster, key) || !end_excuse(cluster, key) || !use(cluster, key))

@@ -79,7 +79,9 @@ static void print_request(const struct history_op *op)
     static const char *const methods[] = {"get", "put", "delete", "touch", "add"};
     static const char *const conditions[] = {"", " if_absent", " if_exists", " if_match"};
 
-    printf(" %s", methods[op->method - RPC_REGISTER_GET]);
+    if (op->transaction > 0)
+        printf(" in transaction %u", op->transaction);
+    printf(" %s", op->method == HISTORY_CHECK ? "check" : methods[op->method - RPC_REGISTER_GET]);
     if (op->method == RPC_REGISTER_PUT)
         printf(" %s%" PRId64, op->value.is_text ? "v" : "", op->value.number);
     if (op->method == RPC_REGISTER_ADD)
@@ -99,7 +101,8 @@ static void print_request(const struct history_op *op)
 
 static void print_op(const struct history_op *op)
 {
-    static const char *const outcomes[] = {"unknown", "done", "conflict", "no sum", "refused"};
+    static const char *const outcomes[] = {"unknown", "done",    "conflict",
+                                           "no sum",  "refused", "held"};
 
     printf("  %11.6f caller %u", (double)op->begin_us / 1e6, op->caller);
     print_request(op);
@@ -108,7 +111,7 @@ static void print_op(const struct history_op *op)
         printf(" (%s)", op->error == RPC_OK ? "no answer" : rpc_error_text(op->error));
     printf(" version %" PRIu64, op->version);
     if (op->version > 0 && op->outcome != HISTORY_CONFLICT &&
-        (op->method == RPC_REGISTER_GET || op->method == RPC_REGISTER_ADD))
+        (op->method == RPC_REGISTER_GET || history_shows_sum(op)))
         printf(" value %s%" PRId64, op->value.is_text ? "v" : "", op->value.number);
     if (op->end_us != HISTORY_NEVER)
         printf(" at %.6f", (double)op->end_us / 1e6);

@@ -8,6 +8,7 @@
 #include "tests/sim/queries/documents.h"
 
 #define HISTORY_NEVER UINT64_MAX
+#define HISTORY_CHECK RPC_REGISTER_COMMIT /* the method of an item that has only a condition */
 
 enum {
     /* The caller of the gets that stand for a follower's entry, and for its copy after `caught_up`.
@@ -28,6 +29,7 @@ enum history_outcome {
     HISTORY_CONFLICT,
     HISTORY_NO_SUM,  /* an add found a value that is no number, or an overflow */
     HISTORY_REFUSED, /* nothing happened, and nothing was shown */
+    HISTORY_HELD,    /* an item of a transaction has changed nothing, and has not failed */
 };
 
 /* Decimal digits, or a text that has them: after a letter, or in a JSON document. */
@@ -38,6 +40,7 @@ struct history_value {
 
 struct history_op {
     unsigned caller;
+    unsigned transaction; /* the number of the one whose item it is, or 0 */
     enum rpc_method method;
     enum history_condition condition;
     uint64_t match, ttl_ms, after_version;
@@ -62,6 +65,12 @@ struct history_op {
 static inline bool history_is_request(const struct history_op *op)
 {
     return op->caller < HISTORY_FOLLOWER;
+}
+
+/* A commit does not tell the sums of its adds. */
+static inline bool history_shows_sum(const struct history_op *op)
+{
+    return op->method == RPC_REGISTER_ADD && op->transaction == 0;
 }
 
 struct history {
@@ -102,3 +111,13 @@ static inline bool history_value_matches(struct history_value value, const struc
 /* NULL: the history is linearizable. Otherwise the reason why `ret_op` does not fit. */
 const char *history_check(const struct history *history, const struct history_limits *limits,
                           const struct history_op **ret_op);
+
+/* Where a request may lie in the order of the register's states. */
+struct history_span {
+    bool known; /* it has such a place, and real time binds it like a client's request */
+    unsigned first, last;
+};
+
+/* Returns one span for each op of a linearizable history. The caller frees them. */
+struct history_span *history_spans(const struct history *history,
+                                   const struct history_limits *limits);

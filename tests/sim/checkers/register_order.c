@@ -54,6 +54,7 @@ struct check {
     unsigned op_count;
     struct state *states; /* the first is the key that nobody has written */
     unsigned state_count;
+    unsigned *places; /* the earliest for each op */
     struct unknowns unknowns;
     uint64_t hidden; /* versions so far that no known write explains */
     const char *wrong;
@@ -75,7 +76,18 @@ static bool has_written(const struct history_op *op)
 
 static bool may_hide(const struct history_op *op)
 {
-    return op->method != RPC_REGISTER_GET && op->outcome == HISTORY_UNKNOWN && op->version == 0;
+    return op->method != RPC_REGISTER_GET && op->method != HISTORY_CHECK &&
+           op->outcome == HISTORY_UNKNOWN && op->version == 0;
+}
+
+static bool has_place(const struct history_op *op)
+{
+    return op->outcome != HISTORY_REFUSED && (op->outcome != HISTORY_UNKNOWN || op->version > 0);
+}
+
+static bool hides_sum(const struct history_op *op)
+{
+    return op && op->method == RPC_REGISTER_ADD && !history_shows_sum(op);
 }
 
 /* --- the versions --------------------------------------------------------------------------- */
@@ -223,7 +235,15 @@ static bool explains_sum(const struct history_op *op, struct history_value value
     int64_t sum;
 
     return op->method != RPC_REGISTER_ADD ||
-           (add_to(op, value, &sum) == HISTORY_DONE && sum == op->value.number);
+           (add_to(op, value, &sum) == HISTORY_DONE && (hides_sum(op) || sum == op->value.number));
+}
+
+/* Works out the sum of an add in a commit, if only one is possible. */
+static void infer_sum(const struct history_op *op, const struct contents *found, bool fits_value,
+                      bool fits_absence, struct contents *made)
+{
+    made->value_known = !fits_value || (!fits_absence && found->value_known);
+    made->value.number = op->amount + (fits_value && made->value_known ? found->value.number : 0);
 }
 
 /* `found`: all that the write may have found. */
@@ -248,6 +268,8 @@ static bool apply_writer(struct check *check, struct state *state, const struct 
         before->after.absent_from_us = HISTORY_NEVER;
     *made = (struct contents){true, true, op->value, earliest_expiry_us(check, op),
                               latest_expiry_us(check, state)};
+    if (hides_sum(op))
+        infer_sum(op, found, fits_value, fits_absence, made);
     if (op->method == RPC_REGISTER_DELETE) {
         *made = (struct contents){0};
     } else if (op->method == RPC_REGISTER_TOUCH) {
@@ -274,9 +296,11 @@ static bool has_source(const struct check *check, const struct state *state)
         if (may_hide(op) && op->method == RPC_REGISTER_PUT && history_value_equal(op->value, value))
             return true;
     }
-    do
+    do {
+        if (hides_sum(state->writer))
+            return !value.is_text;
         state--;
-    while (state->version > 0 && state->contents.may_exist && !state->contents.value_known);
+    } while (state->version > 0 && state->contents.may_exist && !state->contents.value_known);
     return state->contents.may_exist && history_value_equal(state->contents.value, value);
 }
 
@@ -337,6 +361,11 @@ static bool explains_read(const struct history_op *op, const struct contents *co
 {
     int64_t sum;
 
+    if (op->outcome == HISTORY_HELD) {
+        return meets_condition(op, version) &&
+               (op->method != RPC_REGISTER_ADD || !contents->value_known ||
+                add_to(op, contents->value, &sum) == HISTORY_DONE);
+    }
     if (op->outcome == HISTORY_CONFLICT && !meets_condition(op, version))
         return true;
     if (op->method == RPC_REGISTER_GET)
@@ -363,6 +392,9 @@ static bool fits_place(const struct check *check, const struct history_op *op, u
 
     if (place % PLACES == PLACE_WRITE)
         return false;
+    if (op->outcome == HISTORY_HELD && contents->may_exist && op->begin_us <= contents->gone_us &&
+        explains_read(op, contents, MAX(state->version, UINT64_C(1))))
+        return true;
     if (op->version == 0 && op->outcome != HISTORY_NO_SUM)
         return place % PLACES == PLACE_AFTER && may_seem_absent(op, state) &&
                explains_read(op, &zero, 0);
@@ -431,9 +463,10 @@ static int compare_endings(const void *a, const void *b)
 static bool place_ops(struct check *check)
 {
     CLEANUP(mem_freep) struct ending *endings = mem_alloc((check->op_count + 1) * sizeof(*endings));
-    CLEANUP(mem_freep) unsigned *places = mem_alloc((check->op_count + 1) * sizeof(*places));
+    unsigned *places = mem_alloc((check->op_count + 1) * sizeof(*places));
     unsigned ended = 0, earliest = 0;
 
+    check->places = places;
     for (unsigned i = 0; i < check->op_count; i++)
         endings[i] = (struct ending){check->ops[i].end_us, i};
     qsort(endings, check->op_count, sizeof(*endings), compare_endings);
@@ -442,7 +475,7 @@ static bool place_ops(struct check *check)
 
         for (; endings[ended].at_us < op->begin_us; ended++)
             earliest = MAX(earliest, places[endings[ended].op]);
-        if (op->outcome == HISTORY_REFUSED || (op->outcome == HISTORY_UNKNOWN && op->version == 0))
+        if (!has_place(op))
             continue;
         places[i] = earliest;
         if (!find_place(check, op, &places[i]))
@@ -454,16 +487,68 @@ static bool place_ops(struct check *check)
     return check_settled(check, places);
 }
 
+static bool run_check(struct check *check, const struct history *history,
+                      const struct history_limits *limits)
+{
+    *check = (struct check){.limits = *limits, .unknowns.absent_from_us = HISTORY_NEVER};
+    take_ops(check, history);
+    sort_versions(check);
+    return find_writers(check) && make_states(check) && place_ops(check);
+}
+
+static void check_fini(struct check *check)
+{
+    mem_free(check->ops);
+    mem_free(check->states);
+    mem_free(check->places);
+}
+
 const char *history_check(const struct history *history, const struct history_limits *limits,
                           const struct history_op **ret_op)
 {
-    struct check check = {.limits = *limits, .unknowns.absent_from_us = HISTORY_NEVER};
+    CLEANUP(check_fini) struct check check;
 
-    take_ops(&check, history);
-    sort_versions(&check);
-    if (!find_writers(&check) || !make_states(&check) || !place_ops(&check))
+    if (!run_check(&check, history, limits))
         *ret_op = &history->ops[check.culprit - check.ops];
-    mem_free(check.ops);
-    mem_free(check.states);
     return check.wrong;
+}
+
+/* An op without a version may lie as late as the last place that fits, but not after an op that
+ * began when it had ended. `bounds` has the least such limit that the ops from each index on set.
+ */
+static unsigned last_place(const struct check *check, unsigned index, const unsigned *bounds)
+{
+    const struct history_op *op = &check->ops[index];
+    unsigned later = index + 1, place;
+
+    if (op->version > 0)
+        return check->places[index];
+    while (later < check->op_count && check->ops[later].begin_us <= op->end_us)
+        later++;
+    place = bounds[later];
+    while (place > check->places[index] && !fits_place(check, op, place))
+        place--;
+    return MAX(place, check->places[index]);
+}
+
+struct history_span *history_spans(const struct history *history,
+                                   const struct history_limits *limits)
+{
+    struct history_span *spans = mem_alloc((history->count + 1) * sizeof(*spans));
+    CLEANUP(mem_freep) unsigned *bounds = mem_alloc((history->count + 1) * sizeof(*bounds));
+    CLEANUP(check_fini) struct check check;
+    const bool fits = run_check(&check, history, limits);
+
+    assert(fits);
+    bounds[check.op_count] = check.state_count * PLACES - 1;
+    for (unsigned i = check.op_count; i-- > 0;) {
+        const struct history_op *op = &check.ops[i];
+
+        bounds[i] = bounds[i + 1];
+        if (!has_place(op) || !(history_is_request(op) || op->caller == HISTORY_OBSERVER))
+            continue;
+        spans[i] = (struct history_span){true, check.places[i], last_place(&check, i, bounds)};
+        bounds[i] = MIN(bounds[i], spans[i].last);
+    }
+    return spans;
 }

@@ -6,6 +6,7 @@
  * with the same owners. A value that is shown must be one that some node had during the listing,
  * and the register may be left out only if a majority had none. */
 #include "node/listing/page.h"
+#include "proto/model/transaction_state.h"
 #include "tests/sim/world/cluster.h"
 
 enum { GETS_KEPT = 256, VALUES_KEPT = 1024, NOTE_LIFETIMES = 4 /* as in settle.c */ };
@@ -123,15 +124,26 @@ static bool has_value(const struct settled_key *key, struct history_value value)
     return key->value_count == VALUES_KEPT;
 }
 
+static void note_value(struct settled_key *settled, struct bytes bytes)
+{
+    struct history_value value;
+
+    if (history_value_decode(bytes, &value) && !has_value(settled, value))
+        settled->values[settled->value_count++] = value;
+}
+
+/* A transaction's pending put counts as a value that the owner has. */
 void register_settling_note_copy(unsigned key, unsigned machine, const struct register_view *view)
 {
     struct settled_key *settled = &seen.keys[key];
-    struct history_value value;
+    struct intent intent;
 
     if (!view->has_value || view->expires_ms != 0)
         settled->valueless |= 1U << machine;
-    if (view->has_value && history_value_decode(view->value, &value) && !has_value(settled, value))
-        settled->values[settled->value_count++] = value;
+    if (view->has_value)
+        note_value(settled, view->value);
+    if (intent_decode(view->intent, &intent) && intent.action == REGISTER_PUT)
+        note_value(settled, intent.value);
 }
 
 void register_settling_begin(void)

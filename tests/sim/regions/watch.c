@@ -69,6 +69,13 @@ static void count_relay(struct sim_cluster *cluster, unsigned to, const struct m
         cluster->regions.relayed[key][site_of(cluster, to)]++;
 }
 
+/* The requests for a register follow a transaction's intent into its region. */
+static bool is_passed(const struct sim_cluster *cluster, const struct message *message)
+{
+    return cluster->options.transactions && message->kind == MESSAGE_FORWARD &&
+           message->flags & MESSAGE_PASSED;
+}
+
 void regions_on_frame(struct sim_cluster *cluster, unsigned from, unsigned to, struct bytes content)
 {
     struct message message;
@@ -81,7 +88,7 @@ void regions_on_frame(struct sim_cluster *cluster, unsigned from, unsigned to, s
     if (message.kind == MESSAGE_RELAY)
         count_relay(cluster, to, &message);
     if ((message.kind == MESSAGE_APPLY || message.kind == MESSAGE_FORWARD) &&
-        !may_hand_over(cluster, from)) {
+        !may_hand_over(cluster, from) && !is_passed(cluster, &message)) {
         checker_broken(&cluster->checker, PROMISE, -1,
                        "node %u sends a message of kind %u to node %u in another region", from,
                        message.kind, to);

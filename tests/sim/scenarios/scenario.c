@@ -140,7 +140,9 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
     bool kept;
 
     options.scripted = true;
-    options.registers = fnmatch("?(regions_|sick_)registers*", scenario->name, FNM_EXTMATCH) == 0;
+    options.transactions = fnmatch("transactions_*", scenario->name, 0) == 0;
+    options.registers = options.transactions ||
+                        fnmatch("?(regions_|sick_)registers*", scenario->name, FNM_EXTMATCH) == 0;
     options.register_followers = fnmatch("*registers_followed_*", scenario->name, 0) == 0;
     options.zones = scenario->zones;
     options.regions = scenario->regions;
@@ -186,7 +188,8 @@ bool cluster_scenarios(const struct cluster_options *options, const char *only, 
                                                    scenarios_fitness,
                                                    scenarios_trimming,
                                                    scenarios_register_followers,
-                                                   scenarios_queries};
+                                                   scenarios_queries,
+                                                   scenarios_transactions};
     bool found = false, kept = true;
 
     for (unsigned i = 0; i < ARRAY_SIZE(lists); i++) {

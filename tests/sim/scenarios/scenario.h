@@ -25,7 +25,8 @@ extern const struct scenario scenarios_absences[], scenarios_basic[], scenarios_
     scenarios_expiry[], scenarios_fitness[], scenarios_library[], scenarios_members[],
     scenarios_operations[], scenarios_purge[], scenarios_registers[], scenarios_regions[],
     scenarios_repair[], scenarios_sickness[], scenarios_trimming[], scenarios_types[],
-    scenarios_waiting[], scenarios_register_followers[], scenarios_queries[];
+    scenarios_waiting[], scenarios_register_followers[], scenarios_queries[],
+    scenarios_transactions[];
 
 /* One step of a script, for one of its subjects. */
 struct step {
@@ -33,6 +34,7 @@ struct step {
     struct driver *driver;
     unsigned node;          /* the subject */
     struct command command; /* the objects and the number */
+    const char *text;       /* the script from there on, for a verb that takes words */
     unsigned variant;       /* of the verb */
 };
 
@@ -47,13 +49,15 @@ enum {
     QUERY_VERBS = 29,
     REGISTER_VERBS = 8,
     REGISTER_FOLLOWER_VERBS = 6,
-    SICKNESS_VERBS = 28
+    SICKNESS_VERBS = 28,
+    TRANSACTION_VERBS = 17
 };
 extern const struct verb sickness_verbs[SICKNESS_VERBS];
 extern const struct verb fitness_verbs[FITNESS_VERBS];
 extern const struct verb query_verbs[QUERY_VERBS];
 extern const struct verb register_verbs[REGISTER_VERBS];
 extern const struct verb register_follower_verbs[REGISTER_FOLLOWER_VERBS];
+extern const struct verb transaction_verbs[TRANSACTION_VERBS];
 extern const struct verb region_verbs[]; /* a NULL name ends them */
 
 bool script_run(struct sim_cluster *cluster, const char *script);

@@ -489,6 +489,7 @@ static const struct verb verbs[] = {
     {"hold_commits", hold, HOLD_COMMITS},
     {"hold_writes", hold, HOLD_APPLIES | HOLD_QUESTIONS | HOLD_ACCEPTS | HOLD_REPAIR},
     {"hold_reads", hold, HOLD_READS},
+    {"hold_forwards", hold, HOLD_FORWARDS},
     {"let_go", hold, 0},
     {"damage", damage_register, 0},
     {"gone", await_gone, 0},
@@ -534,6 +535,8 @@ static bool run_step(struct sim_cluster *cluster, const unsigned *cast, const ch
         else if (verb == fitness_verbs + FITNESS_VERBS)
             verb = query_verbs;
         else if (verb == query_verbs + QUERY_VERBS)
+            verb = transaction_verbs;
+        else if (verb == transaction_verbs + TRANSACTION_VERBS)
             verb = region_verbs;
         if (!verb->name)
             return false;
@@ -542,6 +545,7 @@ static bool run_step(struct sim_cluster *cluster, const unsigned *cast, const ch
     step.variant = verb->variant;
     step.command.count = read_machines(&text, cast, step.command.machines);
     step.command.number = (unsigned)strtoul(text, NULL, 10);
+    step.text = text + strspn(text, "0123456789 ");
     for (unsigned i = 0; i < MAX(count, 1U); i++) {
         step.node = subjects[i];
         if (!verb->run(&step))

@@ -13,6 +13,7 @@
 #include "tests/sim/following/followers.h"
 #include "tests/sim/queries/queries.h"
 #include "tests/sim/regions/regions.h"
+#include "tests/sim/transactions/transactions.h"
 #include "tests/sim/types/clients.h"
 #include "tests/sim/waiting/waiters.h"
 #include "tests/sim/world/backups.h"
@@ -57,14 +58,15 @@ struct cluster_options {
     bool groups;      /* most buckets have groups, and more are declared during the run */
     bool register_listings;  /* the run has registers, and a client lists and scans them */
     bool register_followers; /* the run has registers and followers, and most follow registers */
-    bool deltas;             /* even small records of registers are sent as deltas */
-    bool comparisons;        /* registers are often read as if the disks were full */
-    bool levels;             /* many requests name a consistency level */
-    bool trimming;           /* even short version vectors are trimmed; faults leave time for it */
-    bool wrong_clock;        /* one machine's clock is wrong by hours, and so is that of libshoal */
-    bool sick_disks;         /* disks are slow, hang and fail, and the power fails */
-    bool read_only;          /* small files find no space, so nodes become read-only */
-    bool compression;        /* nodes compress and reorder their logs; otherwise the seed decides */
+    bool transactions; /* the run has registers, whose clients also commit and take snapshots */
+    bool deltas;       /* even small records of registers are sent as deltas */
+    bool comparisons;  /* registers are often read as if the disks were full */
+    bool levels;       /* many requests name a consistency level */
+    bool trimming;     /* even short version vectors are trimmed; faults leave time for it */
+    bool wrong_clock;  /* one machine's clock is wrong by hours, and so is that of libshoal */
+    bool sick_disks;   /* disks are slow, hang and fail, and the power fails */
+    bool read_only;    /* small files find no space, so nodes become read-only */
+    bool compression;  /* nodes compress and reorder their logs; otherwise the seed decides */
     bool overload;     /* the run has regions, and overloads their lines in place of other faults */
     bool absences;     /* members stay away, are given up, and return; otherwise the seed decides */
     bool cancels;      /* the same, and the first absence meets a change that is cancelled */
@@ -90,6 +92,7 @@ struct sim_cluster {
     struct workload workload;
     struct registers registers;
     struct register_checker register_checker;
+    struct sim_transactions transactions;
     struct types_clients types;
     struct types_checker types_checker;
     struct waiters waiters;
@@ -175,6 +178,7 @@ struct cluster_result {
     unsigned compressed; /* nodes that have had compressed records */
     unsigned reordered;  /* nodes that have reordered their logs */
     unsigned register_requests, registers_excused, registers_compared;
+    unsigned commits;
     struct query_counts queries;
 };
 

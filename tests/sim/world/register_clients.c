@@ -43,8 +43,8 @@ static void plan(struct sim_cluster *cluster, const struct register_client *clie
 
 static void rest(struct sim_cluster *cluster, struct register_client *client)
 {
-    const uint64_t beat_us =
-        MAX(cluster->registers.style.beat_us, cluster->workload.slow ? SLOW_BEAT_US : 0U);
+    const bool slow = cluster->workload.slow && !cluster->options.transactions;
+    const uint64_t beat_us = MAX(cluster->registers.style.beat_us, slow ? SLOW_BEAT_US : 0U);
     uint64_t pause_us = draw_below(cluster, SOON_US);
 
     client->attempt++;
@@ -118,8 +118,10 @@ static void encode_attempt(struct sim_cluster *cluster, struct register_client *
     request.value = buffer_bytes(&value);
     set_options(op, &request.options);
     client->batch.keys = 0;
-    if (cluster->workload.style.batches && cluster->registers.drawing &&
-        op->method <= RPC_REGISTER_DELETE && draw_chance(cluster, 500000))
+    if (op->transaction > 0)
+        transactions_encode(cluster, op->transaction, &request, message);
+    else if (cluster->workload.style.batches && cluster->registers.drawing &&
+             op->method <= RPC_REGISTER_DELETE && draw_chance(cluster, 500000))
         workload_encode_batch(&cluster->registers.prng, &request, &client->batch, message);
     else
         rpc_request_encode(&request, message);
@@ -187,21 +189,28 @@ static void transmit(struct sim_cluster *cluster, struct register_client *client
         plan(cluster, client, REGISTERS_NEXT, draw_below(cluster, 2 * SOON_US));
 }
 
-void registers_issue(struct sim_cluster *cluster, const struct register_order *order)
+void registers_send(struct sim_cluster *cluster, const struct register_order *order, unsigned op)
 {
     struct register_client *client = &cluster->registers.clients[order->client];
 
     assert(!client->busy);
     client->key = order->key;
-    client->op = register_checker_begin(cluster, order->key, &order->op);
+    client->op = op;
     client->retries = order->retries;
     client->timeout_ms = order->timeout_ms;
     transmit(cluster, client, order->node);
 }
 
+void registers_issue(struct sim_cluster *cluster, const struct register_order *order)
+{
+    registers_send(cluster, order, register_checker_begin(cluster, order->key, &order->op));
+}
+
 void registers_repeat(struct sim_cluster *cluster, unsigned client, unsigned node)
 {
-    assert(op_of(cluster, &cluster->registers.clients[client])->outcome == HISTORY_UNKNOWN);
+    const struct history_op *op = op_of(cluster, &cluster->registers.clients[client]);
+
+    assert(op->outcome == HISTORY_UNKNOWN || op->transaction > 0);
     transmit(cluster, &cluster->registers.clients[client], node);
 }
 
@@ -245,14 +254,14 @@ static uint64_t number_in(const msgpack_object *map, const char *name)
     return unpack_uint(unpack_find(map, name), UINT64_MAX, &number) ? number : 0;
 }
 
-/* False: the result is malformed. */
-static bool read_result(const msgpack_object *result, enum rpc_method method,
-                        struct register_answer *answer)
+bool registers_read_result(const msgpack_object *result, enum rpc_method method,
+                           struct register_answer *answer)
 {
     const msgpack_object *value = unpack_find(result, "value");
     struct bytes bytes;
 
     answer->outcome = HISTORY_DONE;
+    answer->version = number_in(result, "version");
     answer->expires_ms = number_in(result, "expires_ms");
     if (method == RPC_REGISTER_GET && answer->version == 0)
         return value && value->type == MSGPACK_OBJECT_NIL;
@@ -263,24 +272,47 @@ static bool read_result(const msgpack_object *result, enum rpc_method method,
     return answer->version > 0;
 }
 
-static bool read_error(const msgpack_object *details, const struct rpc_response *response,
-                       const struct history_op *op, struct register_answer *answer)
+bool registers_read_error(const msgpack_object *details, const struct rpc_response *response,
+                          const struct history_op *op, struct register_answer *answer)
 {
     const msgpack_object *may_apply = unpack_find(details, "may_apply");
-    const bool is_final = op->method == RPC_REGISTER_GET ||
-                          (may_apply && !may_apply->via.boolean && op->attempts == 1);
+    const bool is_final =
+        op->method == RPC_REGISTER_GET ||
+        (may_apply && !may_apply->via.boolean && (op->attempts == 1 || op->transaction > 0));
 
+    answer->message = response->message;
     answer->error = rpc_error_of(response->code);
     answer->after_ms = number_in(details, "after_ms");
     answer->outcome = is_final ? HISTORY_REFUSED : HISTORY_UNKNOWN;
-    if (answer->error == RPC_CONFLICT)
+    if (answer->error == RPC_CONFLICT) {
         answer->outcome = HISTORY_CONFLICT;
-    else
-        answer->version = 0;
+        answer->version = number_in(details, "version");
+    }
     if (answer->error == RPC_BAD_REQUEST &&
         !memmem(response->message.data, response->message.size, "ahead", strlen("ahead")))
         answer->outcome = HISTORY_NO_SUM;
     return op->method == RPC_REGISTER_GET || may_apply;
+}
+
+/* Tells the checker. False: the answer is malformed. */
+static bool take_answer(struct sim_cluster *cluster, struct register_client *client,
+                        const struct rpc_response *response, const msgpack_object *result,
+                        struct register_answer *ret_answer)
+{
+    const struct history_op *op = op_of(cluster, client);
+
+    if (op->transaction > 0)
+        return transactions_take_answer(cluster, op->transaction, response, result, ret_answer);
+    *ret_answer = (struct register_answer){.value = op->value};
+    if (response->failed ? !registers_read_error(result, response, op, ret_answer)
+                         : !registers_read_result(result, op->method, ret_answer))
+        return false;
+    register_checker_answered(cluster, client->key, client->op, ret_answer);
+    if (ret_answer->outcome == HISTORY_DONE || ret_answer->outcome == HISTORY_CONFLICT)
+        client->seen[client->key].version = ret_answer->version;
+    if (ret_answer->outcome == HISTORY_DONE)
+        client->seen[client->key].number = ret_answer->value.number;
+    return true;
 }
 
 static void on_answer(struct sim_cluster *cluster, struct register_client *client,
@@ -288,29 +320,21 @@ static void on_answer(struct sim_cluster *cluster, struct register_client *clien
 {
     CLEANUP(unpacked_fini) struct unpacked result = {0};
     const struct history_op *op = op_of(cluster, client);
-    struct register_answer answer = {.value = op->value};
-    struct rpc_response response;
-    bool fits =
+    struct register_answer answer;
+    struct rpc_response response = {0};
+    const bool fits =
         rpc_response_decode(message, &response) == 0 &&
         (client->batch.keys == 0 || workload_open_batch(&client->batch, op->method, &response)) &&
-        unpack_part(&result, response.result);
+        unpack_part(&result, response.result) &&
+        take_answer(cluster, client, &response, &result.root, &answer);
 
-    if (fits) {
-        answer.version = number_in(&result.root, "version");
-        answer.message = response.message;
-        fits = response.failed ? read_error(&result.root, &response, op, &answer)
-                               : read_result(&result.root, op->method, &answer);
-    }
     if (!fits) {
-        register_broken(cluster, client->key, "node %u gives a malformed answer", client->node);
+        register_broken(cluster, client->key, "node %u gives a malformed answer: %.*s",
+                        client->node, (int)response.message.size,
+                        (const char *)response.message.data);
         return;
     }
     client->waits = false;
-    register_checker_answered(cluster, client->key, client->op, &answer);
-    if (answer.outcome == HISTORY_DONE || answer.outcome == HISTORY_CONFLICT)
-        client->seen[client->key].version = answer.version;
-    if (answer.outcome == HISTORY_DONE)
-        client->seen[client->key].number = answer.value.number;
     if (answer.after_ms > 0 || answer.error == RPC_BAD_REQUEST) /* its id may be ahead */
         client->seen[client->key].after_ms = answer.after_ms;
     if (answer.outcome == HISTORY_UNKNOWN && answer.after_ms == 0)
@@ -360,7 +384,8 @@ static void begin(struct sim_cluster *cluster, unsigned client, unsigned key)
 {
     struct register_order order;
 
-    if (!cluster->registers.drawing)
+    if (!cluster->registers.drawing ||
+        (key == REGISTER_KEYS && transactions_draw_and_issue(cluster, client)))
         return;
     registers_draw(cluster, client, key, &order);
     registers_issue(cluster, &order);

@@ -25,8 +25,7 @@ void registers_watch_routing(struct sim_cluster *cluster)
     running = cluster;
 }
 
-/* Scenarios always ask for this; random runs, while they have faults. */
-static bool is_stormy(const struct sim_cluster *cluster)
+bool registers_are_stormy(const struct sim_cluster *cluster)
 {
     return !cluster->workload.faultless && (cluster->options.scripted || cluster->faults.running);
 }
@@ -42,7 +41,7 @@ bool doubted_target_down(const struct requests *requests, const struct request *
 {
     return real_target_down(requests, request, target) ||
            (running && rpc_method_is(request->method, RPC_ON_REGISTER) &&
-            (int)target != request->preflist.self && is_stormy(running) &&
+            (int)target != request->preflist.self && registers_are_stormy(running) &&
             prng_chance(&running->registers.prng, running->registers.style.rival_per_million));
 }
 
@@ -89,7 +88,7 @@ enum round_result doubted_result(const struct round *round)
     const enum round_result result = real_result(round);
 
     return result == ROUND_AGREED && round->kind == ROUND_READ && forces_comparison() &&
-                   is_stormy(running)
+                   registers_are_stormy(running)
                ? ROUND_REJECTED
                : result;
 }
@@ -125,6 +124,9 @@ static unsigned kinds_of(struct bytes content)
         return HOLD_READS;
     if (running->options.queries && message.kind == MESSAGE_APPLY)
         return HOLD_APPLIES;
+    if (running->options.transactions &&
+        (message.kind == MESSAGE_FORWARD || message.kind == MESSAGE_FORWARDED))
+        return HOLD_FORWARDS;
     if (message.kind == MESSAGE_PURGE && message.payload.data[0] == PURGE_COMMIT)
         return HOLD_COMMITS;
     return message.kind == MESSAGE_EXCHANGED ? HOLD_REPAIR : 0;
@@ -175,7 +177,7 @@ bool registers_delay(struct sim_cluster *cluster, unsigned from, unsigned to, ne
     struct registers *registers = &cluster->registers;
     const uint32_t late_per_million = registers->style.late_per_million;
     const unsigned kinds =
-        running && to < DRIVER_NODES && is_stormy(cluster) ? kinds_of(content) : 0;
+        running && to < DRIVER_NODES && registers_are_stormy(cluster) ? kinds_of(content) : 0;
     struct late_frame *frame;
 
     if (kinds == 0)

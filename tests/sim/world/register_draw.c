@@ -32,12 +32,14 @@ void registers_init(struct sim_cluster *cluster)
     struct driver_config *config = &cluster->driver.config;
     struct prng *prng = &registers->prng;
 
-    register_names_choose(cluster->options.register_followers || cluster->options.queries);
+    register_names_choose(cluster->options.register_followers || cluster->options.queries ||
+                          cluster->options.transactions);
     registers_watch_routing(NULL);
     register_listings_init(cluster);
     prng->state = ~cluster->options.seed;
     if (!(prng_chance(prng, 333333) && !cluster->options.scripted) && !cluster->options.registers &&
-        !cluster->options.register_listings && !cluster->options.queries)
+        !cluster->options.register_listings && !cluster->options.queries &&
+        !cluster->options.transactions)
         return;
     cluster->register_checker.enabled = true;
     config->register_deltas_always = cluster->options.deltas;
@@ -200,21 +202,36 @@ static void draw_write(struct sim_cluster *cluster, struct register_order *order
         op->after_version = client->seen[order->key].version + one_of(prng, 0, 100, 1U << 25);
 }
 
+static void draw_request(struct sim_cluster *cluster, unsigned client, unsigned key,
+                         enum rpc_method method, struct register_order *ret_order)
+{
+    uint32_t timeout_ms;
+
+    *ret_order = registers_order(cluster, client, key, method);
+    ret_order->node = registers_draw_node(cluster, key);
+    timeout_ms = one_of(&cluster->registers.prng, 200, 500, 2000);
+    ret_order->timeout_ms = MIN(timeout_ms, cluster->workload.style.timeout_ms_max);
+    ret_order->timeout_ms = MAX(ret_order->timeout_ms, cluster->workload.regions.timeout_ms_min);
+    /* Regions that compete for the same registers take turns of seconds, but none may starve. */
+    if (cluster->options.transactions && cluster->regions.founded > 0)
+        ret_order->timeout_ms *= cluster->workload.faultless ? 4 : 2;
+    if (method != RPC_REGISTER_GET)
+        draw_write(cluster, ret_order);
+}
+
+void registers_draw_for(struct sim_cluster *cluster, unsigned client, unsigned key,
+                        struct register_order *ret_order)
+{
+    draw_request(cluster, client, key, draw_method(cluster, key), ret_order);
+}
+
 void registers_draw(struct sim_cluster *cluster, unsigned client, unsigned key,
                     struct register_order *ret_order)
 {
-    const bool hurries = key < REGISTER_KEYS;
-    struct prng *prng = &cluster->registers.prng;
-    uint32_t timeout_ms;
-
-    if (!hurries)
-        key = (unsigned)prng_below(prng, cluster->registers.style.keys);
-    *ret_order = registers_order(cluster, client, key,
-                                 hurries ? RPC_REGISTER_PUT : draw_method(cluster, key));
-    ret_order->node = registers_draw_node(cluster, key);
-    timeout_ms = one_of(prng, 200, 500, 2000);
-    ret_order->timeout_ms = MIN(timeout_ms, cluster->workload.style.timeout_ms_max);
-    ret_order->timeout_ms = MAX(ret_order->timeout_ms, cluster->workload.regions.timeout_ms_min);
-    if (ret_order->op.method != RPC_REGISTER_GET)
-        draw_write(cluster, ret_order);
+    if (key < REGISTER_KEYS) {
+        draw_request(cluster, client, key, RPC_REGISTER_PUT, ret_order);
+        return;
+    }
+    key = (unsigned)prng_below(&cluster->registers.prng, cluster->registers.style.keys);
+    registers_draw_for(cluster, client, key, ret_order);
 }

@@ -6,6 +6,7 @@
  * its latest attempt. register_draw.c draws the requests. */
 #pragma once
 
+#include "proto/msgpack/tree.h"
 #include "tests/sim/checkers/register_checker.h"
 #include "tests/sim/world/operator.h"
 #include "tests/sim/world/workload.h"
@@ -30,6 +31,7 @@ enum register_hold {
     /* Those of plain keys are held only in runs with queries, so that owners often disagree. */
     HOLD_READS = 1 << 5,
     HOLD_APPLIES = 1 << 6,
+    HOLD_FORWARDS = 1 << 7, /* and their answers; only in runs with transactions */
 };
 
 struct registers_style {
@@ -113,6 +115,8 @@ void registers_notice_stranded(struct sim_cluster *cluster, unsigned node);
 
 /* register_delays.c */
 void registers_watch_routing(struct sim_cluster *cluster); /* NULL: of no cluster */
+/* Scenarios always ask for rivals and delays; random runs, while they have faults. */
+bool registers_are_stormy(const struct sim_cluster *cluster);
 /* True: the frame is sent later. */
 bool registers_delay(struct sim_cluster *cluster, unsigned from, unsigned to, network_stream stream,
                      struct bytes content);
@@ -147,8 +151,18 @@ void registers_as_import(struct sim_cluster *cluster, uint64_t version, struct h
 /* A put to this key; with REGISTER_KEYS, any request to any key. */
 void registers_draw(struct sim_cluster *cluster, unsigned client, unsigned key,
                     struct register_order *ret_order);
+/* Any request to this key. */
+void registers_draw_for(struct sim_cluster *cluster, unsigned client, unsigned key,
+                        struct register_order *ret_order);
 unsigned registers_draw_node(struct sim_cluster *cluster, unsigned key);
 void registers_issue(struct sim_cluster *cluster, const struct register_order *order);
+/* The same for a request that is in the key's history already, at this index. */
+void registers_send(struct sim_cluster *cluster, const struct register_order *order, unsigned op);
+/* These two return false if the answer is malformed. */
+bool registers_read_result(const msgpack_object *result, enum rpc_method method,
+                           struct register_answer *answer);
+bool registers_read_error(const msgpack_object *details, const struct rpc_response *response,
+                          const struct history_op *op, struct register_answer *answer);
 void registers_abandon(struct sim_cluster *cluster, unsigned client); /* it ignores the answer */
 /* Repeats the client's last write, whose outcome is unknown. */
 void registers_repeat(struct sim_cluster *cluster, unsigned client, unsigned node);
