@@ -1,16 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 /// <reference types="node" />
 import type {
-  AddOptions, BucketOptions, Callback, Change, ChangeOptions, ClientOptions, Codec, CommitOptions, Data, DeleteOptions,
-  Deletes, DropOptions, FollowOptions, GetManyOptions, GetOptions, ListOptions, LockOptions, MapChange, OpAddOptions,
-  OpCheckOptions, OpDeleteOptions, OpPutOptions, PutManyOptions, PutOptions, Puts, QueryOptions, RegisterAddOptions,
-  RegisterBucket, RegisterDeleteManyOptions, RegisterDeletes, RegisterDropOptions, RegisterInput, RegisterListOptions,
-  RegisterModifyOptions, RegisterName, RegisterPutManyOptions, RegisterPutOptions, RegisterPuts, RegisterTouchOptions,
-  RegisterValue, RegisterWatchOptions, RegisterWriteOptions, SessionStoreOptions, SetChange, TimeoutOptions,
-  TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions,
+  AddOptions, BucketOptions, Callback, Change, ChangeOptions, ClientOptions, Codec, Data, DeleteOptions, Deletes,
+  DropOptions, FollowOptions, GetManyOptions, GetOptions, ListOptions, LockOptions, MapChange, PutManyOptions,
+  PutOptions, Puts, QueryOptions, RegisterAddOptions, RegisterDeleteManyOptions, RegisterDeletes, RegisterDropOptions,
+  RegisterListOptions, RegisterModifyOptions, RegisterPutManyOptions, RegisterPutOptions, RegisterPuts,
+  RegisterTouchOptions, RegisterWatchOptions, RegisterWriteOptions, SessionStoreOptions, SetChange,
+  TimeoutOptions, TypedReadOptions, UpdateOptions, WatchOptions, WriteOptions,
 } from './lib/argument_types.js';
+import type {
+  BadRequest, Conflict, ContextExpired, Full, LockLost, Overloaded, ShoalError, Timeout, TooLarge, TooManySiblings,
+  Unauthorized, Unavailable, WrongType,
+} from './lib/error_types.js';
+import type { CommitOptions, Op, RegisterName, RegisterValue, op } from './lib/transaction_types.js';
 
 export * from './lib/argument_types.js';
+export * from './lib/error_types.js';
+export * from './lib/transaction_types.js';
 
 /**
  * With a quorum that spans regions: how many `owners` and `fallbacks` of each other region had taken part. Only writes
@@ -428,46 +434,6 @@ export interface BucketRegisters<Value = Buffer, Input = Value> {
   /** Deletes the bucket's registers, and returns their number. See {@link Registers.drop}. */
   drop(options?: RegisterDropOptions): Promise<number>;
 }
-
-/** One part of a commit, as the functions of {@link op} return it. You may use it in several commits. */
-declare class Op {
-  /** Only {@link op} makes one. */
-  private constructor();
-  /** Keeps other objects with a bucket and a key from passing as ops. */
-  private readonly item: unknown;
-  /** The bucket of its register. */
-  readonly bucket: Buffer;
-  /** The key of its register. */
-  readonly key: Buffer;
-}
-export type { Op };
-
-/**
- * Makes the ops of {@link Client.commit} and {@link Client.transact}: `put`, `add`, `delete` and `check`. An op only
- * describes a change or a condition, and does nothing until you commit it.
- *
- * An op takes at most one condition. A condition or bound that is undefined or null is a TypeError, because the op
- * would otherwise go ahead without it.
- */
-export const op: {
-  /**
-   * Replaces a register's value. The value is encoded now, so later changes of the object do not count. It expires only
-   * with `ttlMs`, `keepTtl` or the expiry of a handle.
-   */
-  put<In extends RegisterBucket>(bucket: In, key: Data, value: RegisterInput<In>, options?: OpPutOptions): Op;
-  /**
-   * Adds to a register that holds decimal digits, by default 1. A sum below `min` or above `max` is a {@link Conflict}.
-   * It needs no read, so on a busy register it succeeds where a put with `ifMatch` would have to try again.
-   */
-  add(bucket: RegisterBucket, key: Data, amount?: number | bigint, options?: OpAddOptions): Op;
-  /** Removes a register's value. Without a condition, it also succeeds if there is none. */
-  delete(bucket: RegisterBucket, key: Data, options?: OpDeleteOptions): Op;
-  /**
-   * Makes the commit depend on a register that it does not change. A lock's token does not suit `ifMatch`, because each
-   * renewal raises the version. {@link Client.transact} shows how to commit only while you hold a lock.
-   */
-  check(bucket: RegisterBucket, key: Data, options: OpCheckOptions): Op;
-};
 
 /** Renews itself until it is released or lost, or nothing refers to it or its signal. It does not keep the process alive. */
 export interface Lock {
@@ -1020,55 +986,3 @@ export class Client {
    */
   close(): Promise<void>;
 }
-
-/** A request has failed. Test for a subclass, or look at `code`; the `message` may change between releases. */
-export class ShoalError extends Error {
-  /** Makes an error like those of the client, for example for a mock in your tests. */
-  constructor(code: string, message: string, details?: Record<string, unknown>);
-  /** A word for programs, such as 'timeout', or 'closed' if the client was closed. */
-  readonly code: string;
-  /** If true, the write may have taken effect, or may still do so. If false, it has changed nothing and never will. */
-  readonly mayApply: boolean;
-  /** The bucket of the request that has failed, if it was for one key. */
-  readonly bucket?: string;
-  /** Its key. It is not enumerable, so that a logged error does not show it. */
-  readonly key?: Buffer;
-  /** Of a call for many keys: the result or the error of each. */
-  readonly results?: (Read<unknown> | Written<unknown> | ShoalError)[];
-  /** Further facts, such as how many nodes were `needed` and how many the request `got`. */
-  readonly details: Record<string, unknown>;
-  /** The region that has caused the failure, if one has. */
-  readonly region: string | undefined;
-}
-
-/** The request is wrong; the message says how. */
-export class BadRequest extends ShoalError {}
-/** The condition of a register's write did not hold, and nothing was changed. */
-export class Conflict extends ShoalError {
-  /** The register's present version; 0 if it is absent. */
-  readonly version: number;
-  /** After `commit` or `transact`, the place in your array of the first op that has failed. */
-  readonly index?: number;
-  /** That op. It is not enumerable, so that a logged error does not show its key. */
-  readonly op?: Op;
-}
-/** The context can no longer be used, for example because the cluster's key was replaced. Read the key again. */
-export class ContextExpired extends ShoalError {}
-/** No owner of the key has room on its disk or in its memory. */
-export class Full extends ShoalError {}
-/** The lock has ended before its release, and may have another holder. */
-export class LockLost extends ShoalError {}
-/** A node is too busy, or the token has used up its rate. Retry after a pause, of `details.retry_after_ms` if given. */
-export class Overloaded extends ShoalError {}
-/** Too few nodes have answered within `timeoutMs`. Check `mayApply` before you retry a write. */
-export class Timeout extends ShoalError {}
-/** The value passes a limit, or all values of the key together do. */
-export class TooLarge extends ShoalError {}
-/** The put would give the key more concurrent values than the nodes allow. Merge them with `update`. */
-export class TooManySiblings extends ShoalError {}
-/** The token is missing, unknown, or does not allow this. */
-export class Unauthorized extends ShoalError {}
-/** Too few nodes can be reached or can serve. Retry later, or at a weaker level. After a write, check `mayApply` first. */
-export class Unavailable extends ShoalError {}
-/** The key, or a field of the map, has another type. */
-export class WrongType extends ShoalError {}

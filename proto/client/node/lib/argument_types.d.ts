@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The arguments and options of the calls in index.d.ts, which exports them.
-import type { BucketRegisters, MISSING, Report, ShoalError } from '../index.js';
+import type { MISSING, Report, ShoalError } from '../index.js';
 
 /** A bucket, key or value. A string is stored as UTF-8. */
 export type Data = string | Uint8Array;
@@ -356,26 +356,6 @@ export interface RegisterAddOptions extends RegisterWriteOptions {
   /** A sum above this is a Conflict. */
   max?: number | bigint;
 }
-
-/** The timeout of a commit, and how to repeat it. `retry` needs the `requestId` of the first attempt. */
-export type CommitOptions = TimeoutOptions & RepeatOptions;
-/** The condition of `op.check`, which needs exactly one. */
-export type OpCheckOptions = Pick<RegisterPutOptions, 'ifMatch' | 'ifAbsent' | 'ifExists'>;
-/** The condition and expiry of `op.put`. */
-export type OpPutOptions = OpCheckOptions & Pick<RegisterPutOptions, 'ttlMs' | 'keepTtl'>;
-/** The bounds, condition and expiry of `op.add`. */
-export type OpAddOptions = OpCheckOptions & Pick<RegisterAddOptions, 'min' | 'max' | 'ttlMs'>;
-/** The condition of `op.delete`. */
-export type OpDeleteOptions = Omit<OpCheckOptions, 'ifAbsent'>;
-
-/** A bucket in a transaction: its name, or the `registers` of a handle, whose codec and expiry then apply. */
-export type RegisterBucket = Data | BucketRegisters<any, any>;
-/** The bucket and key of a register in a snapshot. */
-export type RegisterName = readonly [RegisterBucket, Data];
-/** The values that a snapshot reads from this bucket. */
-export type RegisterValue<Bucket> = Bucket extends BucketRegisters<infer Value, any> ? Value : Buffer;
-/** The values that an op may store in this bucket. */
-export type RegisterInput<Bucket> = Bucket extends BucketRegisters<any, infer Input> ? Input : Data;
 
 /** The expiry of the value that `modify` stores, and how long it may try. */
 export interface RegisterModifyOptions {

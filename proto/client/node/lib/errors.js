@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The errors of requests; index.d.ts describes them.
+// The errors of requests; error_types.d.ts describes them.
 
 export class ShoalError extends Error {
   /** @param {string} code @param {string} message @param {Record<string, unknown>} [details] */

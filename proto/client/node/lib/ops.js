@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a transaction consists of: the names of registers, and the ops for them; index.d.ts describes `op`.
+// What a transaction consists of: the names of registers, and the ops for them; transaction_types.d.ts describes `op`.
 import { checkCount } from './arguments.js';
 import { Bucket, BucketRegisters } from './bucket.js';
 import { errorOf } from './errors.js';
