@@ -7,7 +7,6 @@ import { placesOf, toOps, toReads } from './ops.js';
 import { KNOWN, checkTimeout, literal, protocolOptions } from './options.js';
 import { RegisterWrite } from './register_write.js';
 import { inTime, registerOf } from './registers.js';
-import { backoffMs } from './schedule.js';
 
 /** @import { Client, Register } from '../index.js' */
 /** @import { Connection } from './connection.js' */
@@ -20,6 +19,17 @@ import { backoffMs } from './schedule.js';
 // `transact` begins no further round in this last part of its time, because a commit that times out leaves its
 // outcome unknown.
 const RESERVE = 0.1;
+const PAUSE_ROUNDS = 8;
+const PAUSE_MS_MAX = 500;
+
+/**
+ * The pause after a conflict. It follows the length of the lost round, which grows with the number of contenders. It
+ * shrinks towards the deadline, so that a call which keeps losing tries more often.
+ * @param {number} roundMs @param {number} leftMs
+ */
+function pauseMs(roundMs, leftMs) {
+  return Math.random() * Math.min(PAUSE_ROUNDS * roundMs, PAUSE_MS_MAX, leftMs / 4);
+}
 
 /** The register that sorts last decides a transaction. @param {Item[]} items @returns {[Buffer, Buffer]} */
 function homeOf(items) {
@@ -117,13 +127,15 @@ export class Transactions {
       if (leftMs <= 0) throw errorOf('timeout', `transact did not finish within ${timeoutMs} ms`);
       return { timeout_ms: leftMs };
     };
-    for (let round = 1; ; round++) {
+    for (;;) {
+      const begun = now();
       const seen = await this.#read(reads, left());
       const planned = await inTime(plan(...seen.map(({ value }) => value)), deadline, 'the plan of transact');
       const ops = toOps(planned, 'the plan must return');
       if (ops.length === 0 || await this.#commitUnlessChanged(ops, reads, seen, left())) return;
-      if (now() >= lastRound) throw errorOf('timeout', `others kept changing the registers for ${timeoutMs} ms`);
-      await sleep(Math.max(Math.min(backoffMs(round), lastRound - now()), 0));
+      const ended = now();
+      if (ended >= lastRound) throw errorOf('timeout', `others kept changing the registers for ${timeoutMs} ms`);
+      await sleep(pauseMs(ended - begun, lastRound - ended));
     }
   }
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The steps of `commit`, `snapshot` and `transact` of both clients."""
 import math
+import random
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import replace
@@ -8,12 +9,20 @@ from dataclasses import replace
 from .._base import BaseClient
 from .._errors import Conflict, ShoalError, error_of
 from .._options import check_options
-from .._steps import Returned, Steps, pauses
+from .._steps import Returned, Steps
 from .._system import new_request_id, now
 from .bucket import DecodedRegister
 from .calls import RESERVE, Given
 from .ops import CONDITIONS, Op, RegisterName, places_of, to_ops, to_reads
 from .transaction_request import TransactionRequest
+
+_PAUSE_ROUNDS, _PAUSE_MAX_S = 8, 0.5
+
+
+def _pause(round_s: float, left_s: float) -> float:
+    """The pause after a conflict. It follows the length of the lost round, which grows with the number of
+    contenders. It shrinks towards the deadline, so that a call which keeps losing tries more often."""
+    return random.uniform(0, min(_PAUSE_ROUNDS * round_s, _PAUSE_MAX_S, left_s / 4))
 
 
 def _request(client: BaseClient, method: str, ops: list[Op], options: Given) -> TransactionRequest:
@@ -91,7 +100,7 @@ def _commit_unless_changed(client: BaseClient, ops: list[Op], reads: list[Op], s
 
 def transact(client: BaseClient, names: Iterable[RegisterName], plan: Callable[..., object],
              given: Given) -> Steps[None]:
-    reads, waits = to_reads(names), pauses()
+    reads = to_reads(names)
     whole = client._register_request('register_snapshot', given)  # for its times
     last_round = whole.deadline - RESERVE * (whole.deadline - whole.submitted)
 
@@ -101,11 +110,12 @@ def transact(client: BaseClient, names: Iterable[RegisterName], plan: Callable[.
         return {'timeout_ms': math.ceil(left * 1000)}
 
     while True:
+        begun = now()
         seen = yield from _read(client, reads, time_left())
         ops = to_ops((yield Returned(plan(*(register.value for register in seen)))), 'the plan must return')
         if not ops or (yield from _commit_unless_changed(client, ops, reads, seen, time_left())):
             return
-        if now() >= last_round:
+        if (ended := now()) >= last_round:
             raise error_of('timeout', 'other clients changed the registers in every round, '
                                       'until the time was over')
-        yield max(min(next(waits), last_round - now()), 0)
+        yield _pause(ended - begun, last_round - ended)
