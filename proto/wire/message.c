@@ -275,8 +275,8 @@ static ALWAYS_INLINE void encode_as(enum message_kind kind, const struct message
     buffer->size = (size_t)(to - buffer->data);
 }
 
-/* For the kinds that gets, puts and registers send, the compiler turns the tables into straight
- * code. */
+/* For the kinds that gets, puts, registers and transactions send, the compiler turns the tables
+ * into straight code. */
 void message_encode(const struct message *message, struct buffer *buffer)
 {
     assert(has_valid_name(message));
@@ -292,6 +292,10 @@ void message_encode(const struct message *message, struct buffer *buffer)
         encode_as(MESSAGE_JOIN, message, buffer);
     else if (message->kind == MESSAGE_JOINED)
         encode_as(MESSAGE_JOINED, message, buffer);
+    else if (message->kind == MESSAGE_FORWARD)
+        encode_as(MESSAGE_FORWARD, message, buffer);
+    else if (message->kind == MESSAGE_FORWARDED)
+        encode_as(MESSAGE_FORWARDED, message, buffer);
     else
         encode_as(message->kind, message, buffer);
 }
@@ -432,6 +436,10 @@ bool message_decode(struct bytes bytes, struct message *ret_message)
         decoded = decode_as(MESSAGE_JOIN, reader, map.number, ret_message);
     else if (ret_message->kind == MESSAGE_JOINED)
         decoded = decode_as(MESSAGE_JOINED, reader, map.number, ret_message);
+    else if (ret_message->kind == MESSAGE_FORWARD)
+        decoded = decode_as(MESSAGE_FORWARD, reader, map.number, ret_message);
+    else if (ret_message->kind == MESSAGE_FORWARDED)
+        decoded = decode_as(MESSAGE_FORWARDED, reader, map.number, ret_message);
     else
         decoded = decode_as(ret_message->kind, reader, map.number, ret_message);
     decoded = decoded && has_valid_name(ret_message);
