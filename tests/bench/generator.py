@@ -28,18 +28,23 @@ class Generator:
             [pathlib.Path(os.environ['BUILD'], 'tests/bench/compare_load'), driver,
              *map(str, (records, size, *ports))], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
-    def run(self, workload: str) -> Figures:
-        """Latencies, and CPU times for one request, are in microseconds."""
+    def ask(self, workload: str) -> Figures:
         assert self.process.stdout
-        before, own = cpu_s(self.pids), cpu_s([self.process.pid])
         print(workload, file=self.process.stdin, flush=True)
         line = self.process.stdout.readline()
         if not line:
             sys.exit(f'The load generator has ended. The log of its first server ends with:\n'
                      f'{self.servers[0].log_end()}')
-        result = json.loads(line)
+        result: Figures = json.loads(line)
+        return result
+
+    def run(self, workload: str) -> Figures:
+        """Latencies, and CPU times for one request, are in microseconds."""
+        before, own = cpu_s(self.pids), cpu_s([self.process.pid])
+        result = self.ask(workload)
         count = result['requests']
         return {'requests': count, 'rate': count / result['us'] * 1e6,
+                'conflicts': result['conflicts'] / count,
                 'cpu': (cpu_s(self.pids) - before) / count * 1e6,
                 'generator': (cpu_s([self.process.pid]) - own) / count * 1e6,
                 **{key: result[f'{key}_us'] for key in ('p50', 'p99', 'p999')}}

@@ -21,7 +21,7 @@ import sys
 import tempfile
 import textwrap
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[1:1] = [str(ROOT / 'tests/bench'), str(ROOT / 'tests/cluster')]
@@ -134,10 +134,11 @@ def measure_conditional(arguments: argparse.Namespace) -> Results:
         return take_turns(generators, CONDITIONAL, arguments)
 
 
-def find_versions() -> str:
+def find_versions(others: Sequence[str] = ('Valkey', 'Kvrocks', 'etcd')) -> str:
+    programs = {'Shoal': os.environ['SHOALD'], 'Valkey': 'valkey-server', 'Kvrocks': 'kvrocks',
+                'etcd': 'etcd'}
     found = []
-    for name, program in (('Shoal', os.environ['SHOALD']), ('Valkey', 'valkey-server'),
-                          ('Kvrocks', 'kvrocks'), ('etcd', 'etcd')):
+    for name, program in ((name, programs[name]) for name in ('Shoal', *others)):
         try:
             said = subprocess.check_output([program, '--version'], text=True)
         except FileNotFoundError:

@@ -2,7 +2,8 @@
  *
  * Drives the leader of etcd with conditional writes: transactions that put a value if the key's
  * `mod_revision` is the known one. A pipeline is one transaction, which loads etcd many times
- * faster than single writes do.
+ * faster than single writes do. The reads of a transfer are one transaction too, and are
+ * linearizable.
  *
  * etcd speaks gRPC, which is protocol buffers over HTTP/2 (RFC 9113). A client here has one small
  * call under way, always of the same method, so it needs very little of either. A gRPC library
@@ -26,17 +27,24 @@ enum {
     COMPARE_KEY = 3,
     COMPARE_MOD_REVISION = 6,
     TARGET_MOD_REVISION = 2, /* a value of COMPARE_TARGET */
+    OPERATION_RANGE = 1,
     OPERATION_PUT = 2,
+    RANGE_KEY = 1,
     PUT_KEY = 1,
     PUT_VALUE = 2,
     RESPONSE_HEADER = 1,
     RESPONSE_SUCCEEDED = 2,
+    RESPONSE_RESULTS = 3,
     HEADER_REVISION = 3,
+    RANGE_RECORDS = 2,
+    RECORD_MOD_REVISION = 3,
+    RECORD_VALUE = 5,
 };
 
 static struct {
     uint32_t calls;
-    uint64_t revision; /* in the answer to the present call; 0: none has come */
+    const struct pipeline *transfer; /* NULL unless the present call belongs to a transfer */
+    struct buffer answer;
 } connections[CLIENTS];
 
 static struct buffer output;
@@ -85,21 +93,38 @@ static uint64_t take_varint(struct bytes *message)
     return number;
 }
 
-/* The value of a numeric field, or 0 if it is absent. An inner message goes to `ret_inner`. */
-static uint64_t find_field(struct bytes message, unsigned field, struct bytes *ret_inner)
+/* Moves past the next field with this number. Returns its value if it is numeric, or 0 if there is
+ * none. An inner message goes to `ret_inner`. */
+static uint64_t take_field(struct bytes *message, unsigned field, struct bytes *ret_inner)
 {
-    while (message.size > 0) {
-        const uint64_t tag = take_varint(&message), number = take_varint(&message);
-        const size_t size = tag & 2 ? MIN(number, message.size) : 0;
+    while (message->size > 0) {
+        const uint64_t tag = take_varint(message), number = take_varint(message);
+        const struct bytes inner =
+            bytes_of(message->data, tag & 2 ? MIN(number, message->size) : 0);
 
+        *message = bytes_of(message->data + inner.size, message->size - inner.size);
         if (tag >> 3 == field) {
-            if (ret_inner)
-                *ret_inner = bytes_of(message.data, size);
+            *ret_inner = inner;
             return number;
         }
-        message = bytes_of(message.data + size, message.size - size);
     }
+    *ret_inner = bytes_of(NULL, 0);
     return 0;
+}
+
+static uint64_t find_number(struct bytes message, unsigned field)
+{
+    struct bytes inner;
+
+    return take_field(&message, field, &inner);
+}
+
+static struct bytes find_inner(struct bytes message, unsigned field)
+{
+    struct bytes inner;
+
+    (void)take_field(&message, field, &inner);
+    return inner;
 }
 
 /* --- HTTP/2 --- */
@@ -171,14 +196,27 @@ static void append_write(struct buffer *transaction, const struct operation *ope
     append_message(transaction, TXN_SUCCESS, &part);
 }
 
-static void send_etcd(unsigned client, const struct pipeline *pipeline)
+static void append_read(struct buffer *transaction, const struct operation *operation)
+{
+    static struct buffer part, range;
+
+    append_bytes(&range, RANGE_KEY, operation->key, KEY_SIZE);
+    append_message(&part, OPERATION_RANGE, &range);
+    append_message(transaction, TXN_SUCCESS, &part);
+}
+
+static void send_call(unsigned client, const struct pipeline *pipeline)
 {
     static struct buffer transaction;
     const uint32_t stream = 2 * connections[client].calls++ + 1;
 
     buffer_clear(&transaction);
-    for (unsigned i = 0; i < pipeline->count; i++)
-        append_write(&transaction, &pipeline->at[i]);
+    for (unsigned i = 0; i < pipeline->count; i++) {
+        if (connections[client].transfer && pipeline->at[i].kind == OPERATION_READ)
+            append_read(&transaction, &pipeline->at[i]);
+        else
+            append_write(&transaction, &pipeline->at[i]);
+    }
     if (transaction.size > CALL_SIZE_MAX)
         errx(EXIT_FAILURE, "a pipeline for etcd may have at most %d bytes", CALL_SIZE_MAX);
 
@@ -193,25 +231,61 @@ static void send_etcd(unsigned client, const struct pipeline *pipeline)
         buffer_append(&output, transaction.data + sent, size);
         sent += size;
     }
-    connections[client].revision = 0;
     flush(client);
+}
+
+static void send_etcd(unsigned client, const struct pipeline *pipeline)
+{
+    connections[client].transfer = NULL;
+    send_call(client, pipeline);
+}
+
+static void transact_etcd(unsigned client, const struct pipeline *pipeline)
+{
+    connections[client].transfer = pipeline;
+    send_call(client, pipeline);
+}
+
+static void take_reads(unsigned client, struct bytes response)
+{
+    struct bytes result;
+
+    while (take_field(&response, RESPONSE_RESULTS, &result) > 0) {
+        const struct bytes record = find_inner(find_inner(result, OPERATION_RANGE), RANGE_RECORDS);
+
+        transfers_read(client, find_inner(record, RECORD_VALUE),
+                       find_number(record, RECORD_MOD_REVISION));
+    }
+}
+
+static void take_answer(unsigned client, struct bytes answer)
+{
+    const struct pipeline *transfer = connections[client].transfer;
+    struct bytes response, header;
+    bool succeeded;
+
+    if (answer.size <= GRPC_HEAD_SIZE)
+        errx(EXIT_FAILURE, "etcd answered a call with an error; its log may say why");
+    response = bytes_of(answer.data + GRPC_HEAD_SIZE, answer.size - GRPC_HEAD_SIZE);
+    succeeded = find_number(response, RESPONSE_SUCCEEDED) != 0;
+    header = find_inner(response, RESPONSE_HEADER);
+    if (transfer && transfer->at[0].kind == OPERATION_READ)
+        take_reads(client, response);
+    else if (transfer)
+        transfers_committed(client, succeeded);
+    else if (succeeded)
+        load_all_answered(client, find_number(header, HEADER_REVISION));
+    else
+        errx(EXIT_FAILURE, "the condition of a write did not hold");
 }
 
 static void take_frame(unsigned client, unsigned type, unsigned flags, struct bytes body)
 {
-    if (type == DATA && body.size > GRPC_HEAD_SIZE) {
-        const struct bytes response =
-            bytes_of(body.data + GRPC_HEAD_SIZE, body.size - GRPC_HEAD_SIZE);
-        struct bytes header = {0};
-
-        if (!find_field(response, RESPONSE_SUCCEEDED, NULL) ||
-            !find_field(response, RESPONSE_HEADER, &header))
-            errx(EXIT_FAILURE, "the condition of a write did not hold");
-        connections[client].revision = find_field(header, HEADER_REVISION, NULL);
+    if (type == DATA) {
+        buffer_append(&connections[client].answer, body.data, body.size);
     } else if (type == HEADERS && (flags & END_STREAM)) {
-        if (connections[client].revision == 0)
-            errx(EXIT_FAILURE, "etcd answered a write with an error; its log may say why");
-        load_all_answered(client, connections[client].revision);
+        take_answer(client, buffer_bytes(&connections[client].answer));
+        buffer_clear(&connections[client].answer);
     } else if ((type == SETTINGS || type == PING) && !(flags & ACK)) {
         begin_frame(type, ACK, 0, type == PING ? PING_SIZE : 0);
         buffer_append(&output, body.data, type == PING ? PING_SIZE : 0);
@@ -239,4 +313,4 @@ static void wait_etcd(void)
     sockets_wait(take_frames);
 }
 
-const struct driver etcd_driver = {open_etcd, send_etcd, wait_etcd};
+const struct driver etcd_driver = {open_etcd, send_etcd, wait_etcd, transact_etcd};

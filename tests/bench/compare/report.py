@@ -4,6 +4,7 @@ import html
 import math
 import statistics
 import textwrap
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from manual_page import markdown
@@ -54,14 +55,14 @@ def whole(value: float) -> str:
     return f'{value:,.0f}'
 
 
-def table(results: Results) -> str:
+def table(results: Results, columns: Sequence[Column] = COLUMNS) -> str:
     def cell(rounds: list[Figures], figure: str) -> str:
         middle, low, high = map(whole if figure == 'read' else number, spread(rounds, figure))
         return middle if low == high else f'{middle} ({low}–{high})'
 
-    rows = [['Workload', 'Store', *(column.title for column in COLUMNS)]]
+    rows = [['Workload', 'Store', *(column.title for column in columns)]]
     for workload, stores in results.items():
-        rows += [[workload.partition(':')[0], store, *(cell(rounds, column.figure) for column in COLUMNS)]
+        rows += [[workload.partition(':')[0], store, *(cell(rounds, column.figure) for column in columns)]
                  for store, rounds in stores.items()]
     return markdown(rows)
 
@@ -80,7 +81,7 @@ def summary(results: Results) -> str:
     return markdown(rows)
 
 
-def ratios(results: Results, figure: str, title: str) -> str:
+def ratios(results: Results, figure: str, title: str, pairs: Sequence[tuple[str, str]] = PAIRS) -> str:
     """Divides within each round. A cell has the median, or for CPU time the ratio of the means, and the
     range of the middle half of the rounds."""
     def cell(ours: list[Figures], theirs: list[Figures]) -> str:
@@ -89,11 +90,11 @@ def ratios(results: Results, figure: str, title: str) -> str:
         middle = overall_cpu(ours) / overall_cpu(theirs) if figure == 'cpu' else statistics.median(values)
         return f'{middle:.2f} ({values[quarter]:.2f}–{values[-1 - quarter]:.2f})'
 
-    rows = [[title, *map(' ÷ '.join, PAIRS)]]
+    rows = [[title, *map(' ÷ '.join, pairs)]]
     for workload, stores in results.items():
         rows.append([workload.partition(':')[0],
                      *(cell(stores[ours], stores[theirs]) if theirs in stores else ''
-                       for ours, theirs in PAIRS)])
+                       for ours, theirs in pairs)])
     return markdown(rows)
 
 

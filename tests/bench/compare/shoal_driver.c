@@ -146,4 +146,4 @@ static void wait_shoal(void)
     sockets_wait(take_answers);
 }
 
-const struct driver shoal_driver = {open_shoal, send_shoal, wait_shoal};
+const struct driver shoal_driver = {open_shoal, send_shoal, wait_shoal, NULL};

@@ -45,9 +45,10 @@ void sockets_send(unsigned client, const void *data, size_t size)
 void sockets_wait(void (*take)(unsigned client, struct buffer *input))
 {
     struct epoll_event events[CLIENTS];
-    const int count = epoll_wait(sockets.epoll, events, CLIENTS, SILENCE_MS);
+    const int wait_ms = transfers_wait_ms();
+    const int count = epoll_wait(sockets.epoll, events, CLIENTS, wait_ms);
 
-    if (count == 0)
+    if (count == 0 && wait_ms == SILENCE_MS)
         errx(EXIT_FAILURE, "the server does not answer");
     for (int i = 0; i < count; i++) {
         const unsigned client = events[i].data.u32;

@@ -47,6 +47,21 @@ def test_the_generator_replaces_plain_values_and_leaves_no_siblings(cluster):
     assert 'did not replace' in generate('shoal', nodes, 'fill 1')[1]
 
 
+def test_the_generator_counts_only_transfers_that_keep_the_total(cluster):
+    def balances():
+        names = [{'bucket': 'bank', 'key': f'acct000003{number:06}'} for number in range(3)]
+        return [int(each['value'] or 0) for each in nodes[0].call('register_snapshot', names)['results']]
+
+    nodes = cluster.start('abc')
+    wait_voting(nodes)
+    counts, complaint = generate('shoal-registers', nodes, 'transfers 2 3 100 1', 'transfers 3 3 0 0',
+                                 'audit 3')
+    assert not complaint and counts[0] > 0 and counts[1:] == [1, 0], (counts, complaint)
+    assert any(balances()) and sum(balances()) == 0
+    nodes[0].call('register_add', 'bank', 'acct000100000099', 7)
+    assert 'add up to 7' in generate('shoal-registers', nodes, 'audit 100')[1]
+
+
 def test_the_generator_counts_only_what_redis_has_done(cluster):
     servers = start_valkey(cluster, 'everysec')
     assert 'a command failed' in generate('redis', servers[:1], 'mix 1 10000 100')[1]
