@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Commit applies all ops at one moment, or none of them. Each op is for another register, of any bucket.
@@ -54,8 +55,9 @@ func (c *Client) Snapshot(ctx context.Context, names []Name, opts ...Option) ([]
 }
 
 // Transact takes a snapshot of the named registers, and commits the ops that plan makes of it. If one of
-// those registers has changed meanwhile, it pauses briefly and begins again. So plan may run several
-// times, and should have no other effects. Transact takes [Timeout], which covers all rounds.
+// those registers has changed meanwhile, it pauses at random for up to half a second, and begins again. So
+// plan may run several times, and should have no other effects. Transact takes [Timeout], which covers all
+// rounds.
 //
 // Transact gives each named register its condition, so an op for one of them may have none. Ops for other
 // registers may have conditions. If one of those fails, or a bound does, Transact fails as [Client.Commit]
@@ -162,7 +164,8 @@ func (whole *request) snapshot(reads []Op) ([]Register, *Error) {
 
 func (whole *request) transact(reads []Op, plan func([]Register) ([]Op, error)) error {
 	c := whole.client
-	for round := 0; ; round++ {
+	for {
+		begun := now()
 		seen, err := whole.snapshot(reads)
 		if err != nil {
 			return err
@@ -174,14 +177,22 @@ func (whole *request) transact(reads []Op, plan func([]Register) ([]Op, error)) 
 		if outdated, err := whole.commitIfUnchanged(ops, reads, seen); !outdated {
 			return err.orNil()
 		}
-		err = c.sleep(whole.ctx, least(c.backoff(round), whole.lastRound()-now()))
-		if err == nil && now() >= whole.lastRound() {
+		if left := whole.lastRound() - now(); left > 0 {
+			err = c.sleep(whole.ctx, c.pauseAfter(now()-begun, left))
+		} else {
 			err = &Error{Code: "timeout", Message: "others changed the registers until the time was over", own: true}
 		}
 		if err != nil {
 			return whole.outcomeOfRounds(err)
 		}
 	}
+}
+
+// pauseAfter returns the pause after a conflict. It follows the length of the lost round, which grows with the
+// number of contenders. It shrinks towards the deadline, so that a call which keeps losing tries more often.
+func (c *Client) pauseAfter(round, left time.Duration) time.Duration {
+	const rounds, longest = 8, 500 * time.Millisecond
+	return c.randomUpTo(least(least(rounds*round, longest), left/4))
 }
 
 // commitIfUnchanged reports the snapshot as outdated if one of its registers has another version by now.
