@@ -118,6 +118,15 @@ func open(query string) (*Client, error) { return Open("shoal://" + os.Args[1] +
 
 func failure[T any](_ T, err error) error { return err }
 
+func plan(ops ...Op) func([]Register) ([]Op, error) {
+    return func([]Register) ([]Op, error) { return ops, nil }
+}
+
+func foreign() *Registers {
+    other, _ := open("")
+    return other.Registers(B)
+}
+
 func drain[T any](it *Iterator[T]) error {
     for it.Next() {
     }
