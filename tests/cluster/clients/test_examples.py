@@ -12,7 +12,7 @@ from harness.manual import CONTENTS, links, read, snippet
 from harness.reader import ALIAS, CLIENT, TUTORIAL, Reader, matches_exactly, matches_loosely
 
 PORT = free_block(207)
-RECIPES = 'deploy/manual/use/recipes.md'
+RECIPES, TRANSACTIONS = 'deploy/manual/use/recipes.md', 'deploy/manual/use/transactions.md'
 # Other tests run these, with the tokens, files and servers that they need.
 TESTED_ELSEWHERE = {f'deploy/manual/use/{name}.md' for name in ('http', 'redis', 'files', 'moving-in')}
 
@@ -54,7 +54,7 @@ def test_the_examples_work_in_reading_order_on_one_cluster(cluster):
         counts = {page: reader.follow(page) for page in reading_order()}
     finally:
         reader.must('deploy/cluster destroy')
-    for page in 'README.md', TUTORIAL, RECIPES, 'proto/client/node/README.md':
+    for page in 'README.md', TUTORIAL, RECIPES, TRANSACTIONS, 'proto/client/node/README.md':
         assert counts[page], f'no example of {page} was run'
 
 
@@ -65,50 +65,11 @@ def test_wrong_output_is_noticed():
     assert not matches_loosely('node2  b  dead\n', 'node2  b  alive\n')
 
 
-INTERRUPTED_TRANSFERS = """
-import contextlib, itertools, types
-import bank
-
-real = bank.accounts
-
-def before_write(number, action):
-    writes = itertools.count()
-    def modify(*arguments):
-        if next(writes) == number:
-            action()
-        return real.modify(*arguments)
-    bank.accounts = types.SimpleNamespace(get=real.get, modify=modify)
-
-def die():
-    raise InterruptedError
-
-def expect(paid):
-    ann, bob = real.get('ann').value, real.get('bob').value
-    assert (ann['balance'], bob['balance'], ann['notes']) == (100 - paid, paid, []), (ann, bob)
-
-for step in range(3):
-    paid = real.get('bob').value['balance']
-    before_write(step, die)
-    with contextlib.suppress(InterruptedError):
-        bank.transfer(f'dies {step}', 'ann', 'bob', 1)
-    bank.finish('ann')
-    expect(paid + (step > 0))
-    bank.transfer(f'dies {step}', 'ann', 'bob', 1)
-    expect(paid + 1)
-    before_write(step, lambda: bank.transfer(f'overtakes {step}', 'ann', 'bob', 2))
-    bank.transfer(f'pauses {step}', 'ann', 'bob', 4)
-    expect(paid + 7)
-for payee, amount in ('bob', 50), ('bob', -1), ('nobody', 1), ('ann', 1):
-    with contextlib.suppress(ValueError):
-        bank.transfer('moves nothing', 'ann', payee, amount)
-    expect(51)
-"""
-
 RECIPES_IN_CONFLICT = """
 import contextlib
 from concurrent.futures import ThreadPoolExecutor
 from baskets import add, carts, products
-from locks import db, publish, reports
+from locks import db, publish, sql
 
 with ThreadPoolExecutor(3) as pool:
     list(pool.map(add, ['eve'] * 3, ['jam', 'milk', 'milk']))
@@ -121,7 +82,7 @@ with db.lock('locks', 'report') as lock:
     publish('newer', lock.token)
 with contextlib.suppress(RuntimeError):
     publish('of an earlier holder', lock.token - 1)
-assert reports.get('daily').value['text'] == 'newer'
+assert sql.execute('SELECT text FROM report').fetchall() == [('newer',)]
 """
 
 # `interrupted` runs the action just before the call with that number among the calls of the work.
@@ -206,6 +167,137 @@ for dies in False, True:
     assert lists() == 2, dies
 """
 
+# `at_each_step` interrupts the work before its first call, then before its second, and so on.
+AT_EACH_STEP = INTERRUPTING + """
+def at_each_step(prepare, action, work, check):
+    for step in itertools.count():
+        prepare()
+        happened = interrupted(step, action, work)
+        check(happened)
+        if not happened:
+            assert step >= 2, step
+            return
+
+def refused(call, *arguments):
+    try:
+        call(*arguments)
+    except ValueError:
+        return True
+"""
+
+INTERRUPTED_TRANSFERS = AT_EACH_STEP + """
+from bank import accounts, balances, transfer, transfers
+
+def prepare():
+    accounts.put_many({'ann': {'balance': 100}, 'bob': {'balance': 0}})
+    transfers.delete_many(['mine', 'other'])
+
+def pay():
+    transfer('mine', 'ann', 'bob', 60)
+
+for action, other in (die, 0), (pay, 0), (lambda: transfer('other', 'ann', 'bob', 7), 7):
+    def check(happened):
+        assert sum(balances('ann', 'bob')) == 100
+        pay()
+        assert balances('ann', 'bob') == [40 - other * happened, 60 + other * happened]
+    at_each_step(prepare, action, pay, check)
+for payee, amount in ('bob', 50), ('bob', -1), ('nobody', 1), ('ann', 1):
+    assert refused(transfer, 'moves nothing', 'ann', payee, amount)
+assert balances('ann', 'bob') == [40, 60]
+"""
+
+INTERRUPTED_ADDRESSES = AT_EACH_STEP + """
+from address import change_email, emails, members
+from signup import sign_up
+
+def prepare():
+    members.delete_many(['u1', 'u2'])
+    emails.delete_many([entry.key for entry in emails.scan()])
+    assert [sign_up('u1', 'old'), sign_up('u1', 'old')] == ['signed up', 'signed up before']
+
+def check(happened):
+    assert ({entry.key.decode(): entry.value for entry in emails.scan(values=True)} ==
+            {entry.value['email']: entry.key.decode() for entry in members.scan(values=True)})
+    assert len(list(emails.scan())) == len(list(members.scan()))
+
+for action in (die, lambda: sign_up('u2', 'new'), lambda: change_email('u1', 'other'),
+               lambda: change_email('u1', 'new')):
+    at_each_step(prepare, action, lambda: refused(change_email, 'u1', 'New'), check)
+"""
+
+REPEATED_ORDERS = AT_EACH_STEP + """
+from concurrent.futures import ThreadPoolExecutor
+from orders import place_order, stock
+
+stock.put('jam', 3)
+with ThreadPoolExecutor(4) as pool:
+    answers = list(pool.map(lambda number: place_order(f'o{number // 2}', {'jam': 1}), range(10)))
+assert answers[::2] == answers[1::2] and answers.count('ordered') == 6, answers
+assert refused(place_order, 'order 17', {'jam': 1}) and refused(place_order, 'negative', {'jam': -1})
+assert stock.get('jam').value == 0
+"""
+
+LOST_LOCK = INTERRUPTING + """
+from fenced import db, publish, reports
+
+for step in 0, 1:
+    db.registers.delete('locks', 'report')
+    with contextlib.suppress(shoal.LockLost), db.lock('locks', 'report', ttl_ms=600_000) as lock:
+        assert interrupted(step, lambda: db.registers.touch('locks', 'report', ttl_ms=600_000),
+                           lambda: publish(lock, f'renewed {step}'))
+        assert interrupted(step, lambda: db.registers.put('locks', 'report', 'the next holder'),
+                           lambda: publish(lock, 'too late'))
+    assert reports.get('daily').value == f'renewed {step}'
+"""
+
+INTERRUPTED_WORKER = AT_EACH_STEP + """
+import worker
+from worker import buy, outbox, points
+
+mails, sales = [], itertools.count()
+worker.send_mail = lambda key, user: mails.append(key)
+
+def prepare():
+    mails.clear()
+    points.delete('eve')
+    for price in 1, 10:
+        buy(f'to eve {next(sales)}', 'eve', price)
+
+def work():
+    worker.work(wait_ms=0)
+
+def check(happened):
+    work()
+    assert points.get('eve').value == 11 and not list(outbox.scan())
+    assert len(set(mails)) == 2 and (happened or len(mails) == 2), mails
+
+for action in die, work:
+    at_each_step(prepare, action, work, check)
+"""
+
+INTERRUPTED_BACKFILL = AT_EACH_STEP + """
+import migration
+from migration import backfill, change, customers, load
+
+def prepare():
+    migration.WRITE_NEW_FORM = False
+    change('eve', lambda _: {'address': {'city': 'Kiev'}})
+    assert customers.get('eve').value == {'city': 'Kiev'}
+    migration.WRITE_NEW_FORM = True
+
+def move():
+    change('eve', lambda customer: {**customer, 'address': {'city': 'Bern'}})
+
+for action, result in ((die, {'address': {'city': 'Kiev'}}), (move, {'address': {'city': 'Bern'}}),
+                       (lambda: customers.delete('eve'), None)):
+    def check(happened):
+        expected = result if happened else {'address': {'city': 'Kiev'}}
+        assert load('eve') == expected
+        backfill()
+        assert backfill() == 0 and customers.get('eve').value == expected
+    at_each_step(prepare, action, backfill, check)
+"""
+
 SYNCED_STEPS = """
 import checkout, index, table
 from shoal._request import Request
@@ -247,11 +339,24 @@ def test_the_recipes_sync_the_plain_writes_that_registers_rely_on(cluster):
     reader.program('synced.py', SYNCED_STEPS)
 
 
-def test_a_transfer_counts_once_if_its_client_dies_or_is_overtaken_at_any_step(cluster):
-    node, = cluster.start('a')
+def test_the_transactions_stay_right_if_a_client_dies_or_is_overtaken_at_any_step(cluster):
+    node, = cluster.start('a', partitions=16)
     reader = LocalReader(cluster.directory, node.address)
-    reader.program('bank.py', snippet(RECIPES, 'python', '## A transfer between two accounts'))
-    reader.program('interrupted.py', INTERRUPTED_TRANSFERS)
+    for name, heading in {'signup': 'a unique name', 'orders': 'repeated: idempotency keys',
+                          'address': 'change an email address', 'bank': 'between two accounts',
+                          'fenced': '## A write that is fenced by a lock'}.items():
+        reader.program(f'{name}.py', snippet(TRANSACTIONS, 'python', heading))
+    for program in INTERRUPTED_TRANSFERS, INTERRUPTED_ADDRESSES, REPEATED_ORDERS, LOST_LOCK:
+        reader.program('interrupted.py', program)
+
+
+def test_the_outbox_and_the_backfill_stay_right_if_they_die_or_are_overtaken_at_any_step(cluster):
+    node, = cluster.start('a', partitions=16)
+    reader = LocalReader(cluster.directory, node.address)
+    reader.program('worker.py', snippet(RECIPES, 'python', '## An outbox and its worker'))
+    reader.program('migration.py', snippet(RECIPES, 'python', 'the form of stored values'))
+    for program in INTERRUPTED_WORKER, INTERRUPTED_BACKFILL:
+        reader.program('interrupted.py', program)
 
 
 def test_the_index_and_the_nightly_table_stay_right_if_a_writer_dies_or_is_overtaken(cluster):
