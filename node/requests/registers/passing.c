@@ -5,7 +5,10 @@
  * intent's region, a request goes before the next lock (node/TRANSACTIONS.md, "Regions").
  *
  * Any owner may propose, so this cannot harm safety. */
+#include "node/peers/paths.h"
 #include "node/requests/registers/private.h"
+
+enum { PASSED_BYTES = 64 << 10 }; /* of large values, for each round trip and loop */
 
 /* Returns the region in which requests queue for the record's intent, or -1. An overdue intent has
  * none, because its region may be gone. */
@@ -50,6 +53,25 @@ static enum request_next pass_on(struct requests *requests, struct request *requ
     return REQUEST_FORWARDS;
 }
 
+/* Each passed request takes its own copy of a value across the link, outside the link's windows
+ * (paths.h). So large ones are rationed. The others wait here, where one round serves them all. */
+static bool take_ration(struct requests *requests, const struct proposer *proposer,
+                        const struct request *request, const struct register_view *view)
+{
+    const bool reads = !request->writes ||
+                       (request->operation->is_step && request->proposing.step_kind == STEP_PEEK);
+    const uint64_t bytes = reads ? view->value.size : request->value.size;
+    const uint64_t now_us = requests->env->now_us, trip_us = 1000 * (uint64_t)proposer->far_ms;
+    uint64_t *spent_until_us = &requests->proposers.passed_until_us;
+
+    if (bytes <= PATH_SMALL_BYTES)
+        return true;
+    if (*spent_until_us > now_us + trip_us)
+        return false;
+    *spent_until_us = MAX(*spent_until_us, now_us) + trip_us * bytes / PASSED_BYTES;
+    return true;
+}
+
 /* A write gets its id here, so that it can be repeated if the link to that region fails. */
 bool passing_takes_cohort(struct requests *requests, struct proposer *proposer,
                           const struct register_record *record)
@@ -63,7 +85,8 @@ bool passing_takes_cohort(struct requests *requests, struct proposer *proposer,
     while ((request = next)) {
         next = TAILQ_NEXT(request, proposing.in_queue);
         if (request->forwarding.shunned >> region & 1 ||
-            request->preflist.epoch->changed != proposer->preflist.epoch->changed)
+            request->preflist.epoch->changed != proposer->preflist.epoch->changed ||
+            !take_ration(requests, proposer, request, &view))
             continue;
         cohort_remove(proposer, request);
         if (request->writes && !(request->options.set & RPC_OPTION_REQUEST_ID)) {

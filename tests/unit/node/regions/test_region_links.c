@@ -391,6 +391,49 @@ static void test_after_a_cut_the_lag_follows_the_data_within_two_seconds(void **
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+/* Returns how many of the gets the second region has passed on, for a register of this size that
+ * the first region has locked. */
+static uint64_t passed_of(struct fixture *f, unsigned gets, size_t size)
+{
+    static const uint8_t value[50000];
+    CLEANUP(buffer_fini) struct buffer items = {0};
+    const struct counters *counters = &node_of(f, 1)->env.counters;
+    const uint64_t before = counters->transaction_passed;
+    uint64_t passed;
+    uint32_t commit;
+
+    assert_true(size <= sizeof(value));
+    (void)node_rig_put_register(&f->rig, 0, "k", bytes_of(value, size));
+    node_rig_run(&f->rig, 3000);
+    pack_array(&items, 2);
+    for (unsigned i = 0; i < 2; i++) {
+        pack_map(&items, 3);
+        pack_entry_str(&items, "bucket", "b");
+        pack_entry_str(&items, "key", i == 0 ? "k" : "z");
+        pack_entry_bool(&items, "delete", true);
+    }
+    commit = node_rig_batch(&f->rig, 0, RPC_REGISTER_COMMIT, buffer_bytes(&items), NULL);
+    node_rig_run(&f->rig, 4 * (uint64_t)f->rig.delay_ms);
+    for (unsigned i = 0; i < gets; i++)
+        (void)node_rig_ask(&f->rig, 1, RPC_REGISTER_GET, NULL);
+    node_rig_run(&f->rig, f->rig.delay_ms);
+    passed = counters->transaction_passed - before;
+    node_rig_run(&f->rig, 3000);
+    assert_int_equal(count_code(f, commit, 1 + gets, ""), 1 + gets);
+    return passed;
+}
+
+static void test_few_large_values_are_passed_to_the_region_of_an_intent(void **state)
+{
+    struct fixture *f = form_regions(state, 3, 1, set_region);
+
+    f->rig.group_size = 1;
+    f->rig.delay_ms = 50;
+    node_rig_run(&f->rig, 10000);
+    assert_int_equal(passed_of(f, 30, 100), 30);
+    assert_in_range(passed_of(f, 30, 50000), 1, 5);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -407,6 +450,7 @@ int main(void)
         TEST(test_late_or_malformed_records_of_another_owner_are_refused),
         TEST(test_a_slow_link_within_a_region_gets_only_what_it_carries),
         TEST(test_registers_leave_an_owner_whose_link_has_a_long_queue),
+        TEST(test_few_large_values_are_passed_to_the_region_of_an_intent),
     };
 
     if (hash_start() < 0)
