@@ -129,6 +129,12 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Registers have no majority in {{ $value }} partitions: `shoal status` names the missing owner"
+      - alert: ShoalTransactionBlocked
+        expr: max(shoal_transaction_blocked) == 1
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "An unfinished transaction blocks a register: `shoal status` names the missing owners"
       - alert: ShoalGiveUpPlanned
         expr: min(shoal_give_up_in_seconds and shoal_give_up_state == 1)
         for: 5m

@@ -79,16 +79,17 @@ static void measure(struct background *background, uint64_t worked_us)
     const struct replica *replica = background->replica;
     const struct counters *counters = &env->counters;
     const struct cluster_member *self = cluster_find(background->cluster, env->config.node_id);
-    struct budget_sample sample = {
-        .now_ms = env->now_ms,
-        .worked_us = worked_us,
-        .operations = counters->gets + counters->puts + counters->deletes + counters->changes +
-                      counters->register_requests + replica->peer_requests};
+    struct budget_sample sample = {.now_ms = env->now_ms,
+                                   .worked_us = worked_us,
+                                   .operations =
+                                       counters->gets + counters->puts + counters->deletes +
+                                       counters->changes + counters->register_requests +
+                                       counters->transaction_steps + replica->peer_requests};
 
     if (self)
         env->budget.pace = self->meta.pace.pace;
     for (enum rpc_method method = RPC_HELLO; method < RPC_METHOD_END; method++) {
-        if (rpc_method_is(method, RPC_ON_KEY))
+        if (rpc_method_is(method, RPC_ON_KEY) || rpc_is_transaction(method))
             add_waits(&sample, &counters->request_us[method]);
     }
     add_waits(&sample, &counters->operation_us[METRICS_READ]);

@@ -152,7 +152,8 @@ void slow_log_request_end(struct requests *requests, const struct request *reque
     } else if (request->forwarded_here) {
         requests->env->counters.operations[METRICS_FORWARD][MESSAGE_DONE]++;
     }
-    if (clients_is_slow(requests->clients, took_us) &&
+    /* A transaction gets one line, which those of its steps would crowd out. */
+    if (clients_is_slow(requests->clients, took_us) && !request->operation->is_step &&
         clients_note_slow(requests->clients, &unlogged))
         log_slow(requests, request, code, took_us, unlogged);
 }

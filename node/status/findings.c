@@ -234,6 +234,20 @@ static void find_stuck_upkeep(const struct node *node, const struct loop_status 
     }
 }
 
+/* The advice is not named after a node, so that a status shows it once. */
+static void find_blocked_register(const struct node *node, const struct loop_status *sum,
+                                  struct buffer *list)
+{
+    if (!sum->undecided_why[0])
+        return;
+    advice_add(list,
+               (struct advice_topic){.level = VERDICT_ALARM, .about = "transaction", .name = ""},
+               "an unfinished transaction blocks a register at %s, because the register that "
+               "decides it is unavailable (%s). The transaction ends by itself when that register "
+               "works again",
+               node->env.config.name, sum->undecided_why);
+}
+
 /* Reports the problems of the link to another region. The advice is named after that region and not
  * after this node, so a status shows each problem only once. */
 static void find_on_link(const struct node *node, const struct loop_status *sum, unsigned region,
@@ -399,6 +413,7 @@ void findings_add(const struct node *node, const struct loop_status *sum, struct
     if (repair_status_of_node(&node->background, &report))
         find_in_repair(node, sum, &report, list);
     find_stuck_upkeep(node, sum, list);
+    find_blocked_register(node, sum, list);
     find_for_other_regions(node, sum, list);
 }
 

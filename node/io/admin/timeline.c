@@ -9,6 +9,7 @@ static void add_method(const struct counters *counters, enum rpc_method method, 
 {
     const bool writes = rpc_methods[method].role == AUTH_WRITE;
     const bool is_batch = rpc_method_is(method, RPC_BATCH);
+    const bool on_registers = rpc_method_is(method, RPC_ON_REGISTER) || rpc_is_transaction(method);
     const uint64_t *by_code = counters->requests[method];
     uint64_t *requests = &of[writes ? COUNT_WRITES : COUNT_GETS];
     uint64_t *of_registers = &of[writes ? COUNT_REGISTER_WRITES : COUNT_REGISTER_GETS];
@@ -18,7 +19,7 @@ static void add_method(const struct counters *counters, enum rpc_method method, 
         requests = &of[COUNT_OTHERS];
     for (unsigned code = 0; code < RPC_ERROR_COUNT; code++) {
         *requests += is_batch && code == RPC_OK ? 0 : by_code[code];
-        *of_registers += rpc_method_is(method, RPC_ON_REGISTER) ? by_code[code] : 0;
+        *of_registers += on_registers ? by_code[code] : 0;
         of[COUNT_ERRORS] += rpc_is_failure(code) ? by_code[code] : 0;
     }
     of[COUNT_TIMEOUTS] += by_code[RPC_TIMEOUT];

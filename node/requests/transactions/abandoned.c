@@ -71,8 +71,8 @@ void abandoned_note_undecided(struct requests *requests, const struct transactio
     struct transactions *transactions = &requests->transactions;
     const struct rpc_item *guest = &txn->items[0].asked;
 
-    if (error != RPC_UNAVAILABLE && error != RPC_TIMEOUT)
-        return;
+    if (error == RPC_OVERLOADED || error == RPC_NOT_READY || error == RPC_UNKNOWN)
+        return; /* the next `ask` may well succeed */
     transactions->undecided_until_ms = requests->env->now_ms + UNDECIDED_SHOWN_MS;
     (void)snprintf(transactions->undecided_why, sizeof(transactions->undecided_why), "%.*s",
                    (int)message.size, (const char *)message.data);

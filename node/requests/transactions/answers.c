@@ -7,6 +7,24 @@
 
 #include <stdio.h>
 
+/* For the method `top`, each item counts like a single request. */
+static void sample_items(struct requests *requests, const struct transaction *txn)
+{
+    const uint64_t now_ms = requests->env->now_ms, took_us = requests->env->now_us - txn->begun_us;
+
+    for (const struct transaction_item *item = txn->items; item < txn->items + txn->count; item++) {
+        if (top_wants(&requests->clients->top, now_ms, took_us)) {
+            clients_sample(requests->clients, txn->client,
+                           (struct top_request){.now_ms = now_ms,
+                                                .took_us = took_us,
+                                                .write = item_writes(item),
+                                                .on_register = true,
+                                                .bucket = item->asked.bucket,
+                                                .key = item->asked.key});
+        }
+    }
+}
+
 /* Sends what answer_buffer has. */
 static void send_answer(struct requests *requests, struct transaction *txn, enum rpc_error error)
 {
@@ -19,6 +37,7 @@ static void send_answer(struct requests *requests, struct transaction *txn, enum
                                           .code = error,
                                           .excused = txn->excused},
                          txn->begun_us);
+    sample_items(requests, txn);
     clients_give(requests->clients, txn->client, &requests->answer, (struct after){0});
     txn->client = 0;
     transaction_leave_window(requests, txn, error == RPC_OK || error == RPC_CONFLICT);
