@@ -49,6 +49,28 @@ bool intent_allows_gets(const struct register_state *state)
            (!register_action_writes(intent.action) && state->has_value == (intent.version != 0));
 }
 
+bool register_view_pending(const struct register_view *stored, struct register_view *ret_pending)
+{
+    struct intent intent;
+
+    if (stored->intent.size == 0 || !intent_decode(stored->intent, &intent) ||
+        !register_action_writes(intent.action))
+        return false;
+    *ret_pending = (struct register_view){.has_value = intent.action == REGISTER_PUT,
+                                          .version = intent.version,
+                                          .expires_ms = intent.expires_ms,
+                                          .value = intent.value};
+    return true;
+}
+
+bool register_has_pending_change(const struct register_record *record)
+{
+    struct register_view stored, pending;
+
+    return register_has_intent(record) && register_view_of(record->state, &stored) &&
+           register_view_pending(&stored, &pending);
+}
+
 void decision_append(struct buffer *decisions, const struct decision *decision)
 {
     buffer_append(decisions, decision->attempt.bytes, REQUEST_ID_SIZE);

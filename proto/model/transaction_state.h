@@ -39,6 +39,14 @@ MUST_CHECK bool intent_decode(struct bytes bytes, struct intent *ret_intent);
  * beneath such an intent must stay hidden, because the transaction has seen it alive. */
 bool intent_allows_gets(const struct register_state *state);
 
+/* Every reader of a stored state must ask this, because the state's own value is only the last one
+ * that is known to have committed. Returns true if an intent has a change. That change may have
+ * been acknowledged or refused already, and only a get tells which. `ret_pending` is then the
+ * register as it is if the change has committed. */
+MUST_CHECK bool register_view_pending(const struct register_view *stored,
+                                      struct register_view *ret_pending);
+bool register_has_pending_change(const struct register_record *record);
+
 void decision_append(struct buffer *decisions, const struct decision *decision);
 void guest_append(struct buffer *guests, struct bytes name, uint64_t version);
 /* These two return false at the end of their list. */
