@@ -63,7 +63,7 @@ PARAMETER_COUNTS = {
     'buckets': 0, 'list': 1, 'drop': 1, 'scan': 1, 'follow': 1, 'changes': 1, 'get': 2, 'put': 3, 'delete': 2,
     'change': 4, 'get_many': 2, 'put_many': 2, 'delete_many': 2, 'register_get': 2, 'register_put': 3,
     'register_delete': 2, 'register_touch': 2, 'register_add': 3, 'register_get_many': 2,
-    'register_put_many': 2, 'register_delete_many': 2}
+    'register_put_many': 2, 'register_delete_many': 2, 'register_commit': 1, 'register_snapshot': 1}
 
 # The code `not_ready` has other causes too, and only its message tells them apart.
 STARTING = re.compile('is still reading its store|does not serve yet|has just started|is building the')

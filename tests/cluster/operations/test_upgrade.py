@@ -26,9 +26,10 @@ from harness.cluster import (SHOALD, Skipped, patiently, refused, shoal as tool,
 from harness.doctor import advice_on, doctor
 from harness.gateway import uuid7
 from harness.last_release import (LAST, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11,
-                                  V0_12, V0_13)
+                                  V0_12, V0_13, V0_14)
 from harness.node_client import NodeClient
 from harness.python_client import shoal
+from harness.raw_transactions import item, value_at
 from harness.regions import found, lag_ms
 from harness.reloading import differing, reload
 from harness.soak_absences import FAST, given_up, wait_given_up, wait_returned
@@ -523,6 +524,43 @@ def test_indexes_wait_for_all_members_and_then_keep_0_13_out(cluster):
     (last.data / 'cluster').unlink()
     last.start()
     wait_advice(new, 'b runs a release before 0.14')
+
+
+def test_transactions_wait_for_all_members_and_then_keep_0_14_out(cluster):
+    def switch(node, program):
+        node.stop()
+        node.program = program
+        node.start()
+        wait_voting(nodes)
+
+    def formats():
+        return [(node.data / 'store/FORMAT').read_text() for node in nodes]
+
+    nodes = first, last = cluster.add_group('ab', partitions=16, loops=1)
+    last.program = old_shoald = old_tree(V0_14) / 'build' / last_release.SHOALD
+    wait_voting([node.start() for node in nodes])
+    first.call('register_put', 'b', 'k', 'old')
+    before, puts = formats(), [item(key, put='new') for key in 'kz']
+    for call in ('register_commit', puts), ('register_snapshot', [item('k')]):
+        error = refused('refused', 'upgrade the member b', first.call, *call)
+        assert error.details['reason'] == 'lacks_feature'
+        refused('unknown_method', '', last.call, *call)
+    assert 'transactions' not in first.call('hello')['features']
+    switch(first, old_shoald)  # the trial is taken back
+    assert formats() == before and value_at(first, 'k') == b'old'
+
+    for node in nodes:
+        switch(node, SHOALD)
+    wait_features(nodes)
+    assert not any('transactions' in each for each in formats())
+    first.call('register_commit', puts)
+    last.kill()  # Both owners have synced the intent, so FORMAT must have come first.
+    assert all('transactions' in each for each in formats())
+    last.program = old_shoald
+    assert last.start().wait_ended() != 0 and 'does not know: transactions' in last.log()
+    last.program = SHOALD
+    wait_voting([first, last.start()])
+    assert value_at(last, 'k') == b'new'
 
 
 @pytest.mark.old_releases
