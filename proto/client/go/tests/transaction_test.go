@@ -174,8 +174,10 @@ func TestTransactBeginsAgainIfAnyRegisterHasChanged(t *testing.T) {
 	check(s.db.Transact(ctx, names, func(seen []shoal.Register) ([]shoal.Op, error) {
 		if rounds++; rounds <= len(keys) {
 			must(s.stock.Put(ctx, keys[rounds-1], digits(5)))
+		} else if rounds > len(keys)+1 {
+			return nil, errors.New("no register has changed, but the plan runs again")
 		}
-		seen[0], seen[1] = seen[1], seen[0] // This must not mix up the versions.
+		seen[0] = shoal.Register{} // Transact must not depend on the plan's slice.
 		return reused, nil
 	}, patient))
 	same(t, rounds, len(keys)+1)
