@@ -4,7 +4,10 @@
  * steps mean, and this file decides from that which steps come next. */
 #include "node/requests/transactions/private.h"
 
-enum { HELPER_REST_MS = 100 }; /* after a failure, nobody here takes up the same work for so long */
+enum {
+    HELPER_REST_MS = 100, /* after a failure, nobody here takes up the same work for so long */
+    LATE_GRACE_MS = 20,   /* for the errors of the steps, which name the missing owners */
+};
 
 static struct step step_of(const struct transaction *txn, enum step_kind kind)
 {
@@ -257,8 +260,28 @@ void phases_advance(struct requests *requests, struct transaction *txn)
     }
 }
 
+void phases_fail_late(struct requests *requests, struct transaction *txn)
+{
+    struct rpc_refusal why;
+
+    if (!txn->client)
+        return;
+    txn->failed = true;
+    txn->loser = NULL;
+    if (txn->phase == TRANSACTION_DECIDES && !txn->reads && !txn->aborted)
+        txn->in_doubt = true;
+    else
+        txn->aborted = true;
+    (void)rpc_refuse(&why, RPC_TIMEOUT,
+                     "this node has not finished the transaction in time; its disk may be slow");
+    transaction_fail(requests, txn, &why,
+                     RPC_RETRY_AFTER(admission_retry_after_ms(RPC_TIMEOUT), false));
+    phases_advance(requests, txn);
+}
+
 void phases_begin(struct requests *requests, struct transaction *txn)
 {
+    timers_set(&requests->transactions.timers, &txn->timer, txn->deadline_ms + LATE_GRACE_MS);
     txn->base.epoch = epoch_now(requests);
     if (txn->reads)
         begin_peeks(requests, txn, TRANSACTION_PEEKS);

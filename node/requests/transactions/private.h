@@ -9,8 +9,8 @@
 #include "proto/wire/rpc_options.h"
 #include "proto/wire/rpc_transaction.h"
 
-/* A phase ends when all of its steps are answered. Each step is answered within its timeout, so
- * only the pauses need a timer.
+/* A phase ends when all of its steps are answered. Each step ends within its timeout, but a slow
+ * disk can hold its answer back, so the client's deadline has a timer too.
  *
  *     a commit                 LOCKS -> DECIDES -> UNLOCKS -> FORGETS
  *     its next attempt         UNLOCKS -> LOCKS
@@ -105,6 +105,8 @@ void transaction_leave_window(struct requests *requests, struct transaction *txn
 
 /* phases.c */
 void phases_begin(struct requests *requests, struct transaction *txn);
+/* Answers `timeout` unless the client has its answer. The steps that are under way go on. */
+void phases_fail_late(struct requests *requests, struct transaction *txn);
 void phases_begin_unlocks(struct requests *requests, struct transaction *txn);
 /* Begins further phases while no step is under way. After the last one it frees the transaction. */
 void phases_advance(struct requests *requests, struct transaction *txn);

@@ -59,8 +59,10 @@ void transactions_wake(struct requests *requests)
 
         if (txn->helper_key)
             transaction_free(requests, txn); /* it has rested after a failure */
-        else
+        else if (txn->phase == TRANSACTION_AWAITS_NODE)
             transaction_admit(requests, txn);
+        else
+            phases_fail_late(requests, txn);
     }
 }
 
