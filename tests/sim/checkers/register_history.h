@@ -116,6 +116,7 @@ const char *history_check(const struct history *history, const struct history_li
 struct history_span {
     bool known; /* it has such a place, and real time binds it like a client's request */
     unsigned first, last;
+    uint64_t gaps; /* by bit, from `first` on: places between them that do not fit */
 };
 
 /* Returns one span for each op of a linearizable history. The caller frees them. */

@@ -531,6 +531,17 @@ static unsigned last_place(const struct check *check, unsigned index, const unsi
     return MAX(place, check->places[index]);
 }
 
+static struct history_span span_of(const struct check *check, unsigned index,
+                                   const unsigned *bounds)
+{
+    struct history_span span = {
+        .known = true, .first = check->places[index], .last = last_place(check, index, bounds)};
+
+    for (unsigned i = 1; i < MIN(span.last - span.first, 64U); i++)
+        span.gaps |= (uint64_t)!fits_place(check, &check->ops[index], span.first + i) << i;
+    return span;
+}
+
 struct history_span *history_spans(const struct history *history,
                                    const struct history_limits *limits)
 {
@@ -547,7 +558,7 @@ struct history_span *history_spans(const struct history *history,
         bounds[i] = bounds[i + 1];
         if (!has_place(op) || !(history_is_request(op) || op->caller == HISTORY_OBSERVER))
             continue;
-        spans[i] = (struct history_span){true, check.places[i], last_place(&check, i, bounds)};
+        spans[i] = span_of(&check, i, bounds);
         bounds[i] = MIN(bounds[i], spans[i].last);
     }
     return spans;

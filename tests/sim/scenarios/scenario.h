@@ -50,7 +50,7 @@ enum {
     REGISTER_VERBS = 8,
     REGISTER_FOLLOWER_VERBS = 6,
     SICKNESS_VERBS = 28,
-    TRANSACTION_VERBS = 17
+    TRANSACTION_VERBS = 18
 };
 extern const struct verb sickness_verbs[SICKNESS_VERBS];
 extern const struct verb fitness_verbs[FITNESS_VERBS];

@@ -124,6 +124,7 @@ const struct verb transaction_verbs[TRANSACTION_VERBS] = {
     {"snapshot", request, SNAPSHOT},
     {"single", request, SINGLE},
     {"begin_commit", request, COMMIT | BEGIN},
+    {"begin_commit_without_id", request, COMMIT | BEGIN | NO_ID},
     {"begin_snapshot", request, SNAPSHOT | BEGIN},
     {"begin_single", request, SINGLE | BEGIN},
     {"begin_single_without_id", request, SINGLE | BEGIN | NO_ID},
@@ -163,32 +164,42 @@ const struct scenario scenarios_transactions[] = {
                                       "B single get x; A single put y; echo decide y;"
                                       "A snapshot get y;" DECIDES)},
     {"transactions_decide_after_purge",
-     SCRIPT("A B C clock_ms 30000; wait 1000;" UNDECIDED(
-         "1000 add x, add y") "B single get x; A hold lock x; A release decide y; is_refused 0; A "
-                              "release lock x;"
-                              "A B C purged_of y; A B C clock_ms 0; wait 1000; echo decide y; A "
-                              "snapshot get y;")},
+     SCRIPT("A B C clock_ms 30000; wait 1000; A hold decide y;"
+            "A begin_commit_without_id 1000 add x, add y; B locked x; B single get x;"
+            "A hold lock x; A release decide y; is_refused 0; A release lock x;"
+            "A B C purged_of y; A B C clock_ms 0; wait 1000; echo decide y; A snapshot get y;")},
     /* While the clocks are ahead, the home refuses the attempt without any receipt. */
     {"transactions_decide_after_clocks_go_back",
-     SCRIPT(UNDECIDED("add x, add y") "A B C clock_ms 20000; wait 100; A single get x;"
-                                      "A B C clock_ms 0; wait 100; A release decide y; wait 500;")},
+     SCRIPT("A single put x; A hold decide y; A begin_commit add x, add y; B locked x;"
+            "A B C clock_ms 20000; wait 100; A single get x; A B C clock_ms 0; wait 300;"
+            "A release decide y; wait 500;")},
     /* B builds on A's proposal, whose own round then fails. */
     {"transactions_adopted_decision",
-     SCRIPT(PROPOSED("4000") "B hold_joins C; B single get y; let_go; succeeds 0;")},
+     SCRIPT(PROPOSED("4000") "B hold_joins C; B single get y; B let_go C; wait 30; let_go;"
+                             "succeeds 0;")},
     {"transactions_decision_outlives_timeout",
      SCRIPT(PROPOSED("150") "is_in_doubt 0; wait 10; let_go;")},
     {"transactions_decision_without_majority",
      SCRIPT(PROPOSED("150") "A hold_replies B C; B C hold_joins A; B C hold_repair A; wait 2500;"
                             "A begin_single 500 get y; wait 600; A kill; wait 2000;"
                             "B single get y; B single get x; A start; let_go; wait 2000;")},
+    /* The answers of A's steps wait for its disk, but its clients must not. */
+    {"transactions_coordinator_has_a_slow_disk", .loops = 1,
+     SCRIPT("A commit put x, put y; wait 50; A hang_writes_ms 3000; A begin_single put z; wait 10;"
+            "A begin_commit 150 create x, put y; is_refused 1; wait 4000;")},
+    {"transactions_coordinator_gets_a_slow_disk_while_deciding", .loops = 1,
+     SCRIPT("A hold decide y; A begin_commit 200 add x, add y; B locked x; A single put y;"
+            "B C hold_replies A; A release decide y; wait 30; A hang_writes_ms 3000;"
+            "A begin_single put z; wait 10; let_go; is_in_doubt 0; wait 4000;")},
     {"transactions_slow_guest", SCRIPT(HALF_APPLIED "wait 8000; A release unlock x;")},
     {"transactions_intent_outlasts_purges", SCRIPT(HALF_APPLIED "wait 15000; A release unlock x;")},
     {"transactions_home_does_not_answer",
-     SCRIPT("A hold ask y;" HALF_APPLIED
-            "A kill; A release unlock x; wait 5000; A release ask y; A start; wait 2000;")},
+     SCRIPT("A hold ask y; A B C hold peek y;" HALF_APPLIED "A kill; A release unlock x;"
+            "B begin_single get x; wait 5000; A release ask y; A B C release peek y; A start;"
+            "wait 2000;")},
     {"transactions_late_lock",
      SCRIPT("A hold forget y; A commit add x, add y; wait 50; echo lock x; A begin_snapshot get x;"
-            "B locked x; succeeds 0; A release forget y;")},
+            "B locked x; succeeds 0; B single get x; A release forget y;")},
     {"transactions_late_unlock",
      SCRIPT("A commit add x, add y; wait 50;" UNDECIDED(
          "add x, add y") "echo unlock x; A begin_snapshot get x; wait 30;" DECIDES)},
@@ -220,9 +231,8 @@ const struct scenario scenarios_transactions[] = {
      SCRIPT("A hold decide y; A begin_commit absent x, put y; wait 50; B commit put x, absent y;"
             "A release decide y; conflicts 0;")},
     {"transactions_value_expires_beneath_check",
-     SCRIPT(
-         "A single lease x;" UNDECIDED("exists x, put y") "wait 90; A single get x; A single get y;"
-                                                          "A release decide y; conflicts 0;")},
+     SCRIPT("A single lease x; A hold decide y; A begin_commit exists x, put y; wait 110;"
+            "A single get x; A single get y; A release decide y; conflicts 0;")},
     {"transactions_listed_beside_refused_value",
      SCRIPT("A commit put x, put y; B scan_registers;" UNDECIDED(
          "put x, put y") "A kill; B scan_registers; C list_registers; A start; wait 2000;")},
@@ -261,7 +271,8 @@ const struct scenario scenarios_transactions[] = {
 
     /* B passes its add to A's region, where it takes effect, but the answer does not come back. */
     {"transactions_passed_write_comes_back", .regions = 3, .copies = 1,
-     SCRIPT("A hold unlock x; A commit add x, add y; A hold_forwards B;"
-            "B begin_single_without_id add x; wait 100; A release unlock x; succeeds 0; let_go;")},
+     SCRIPT("A commit put x, put y; wait 1000; A hold unlock x; A commit add x, add y;"
+            "A hold_forwards B; B begin_single_without_id add x; wait 100; A release unlock x;"
+            "wait 200; A split B; succeeds 0; heal; let_go; wait 3000;")},
     {0},
 };

@@ -16,8 +16,11 @@ void transactions_init(struct sim_cluster *cluster)
     if (!cluster->options.transactions)
         return;
     registers->style.keys = REGISTER_KEYS;
-    if (cluster->options.scripted)
+    if (cluster->options.scripted) {
+        if (cluster->options.regions > 0) /* a request cannot be passed to a doubted owner */
+            registers->style.rival_per_million = 0;
         return;
+    }
     /* Transactions must overlap often. */
     registers->style.beat_us = MIN(registers->style.beat_us, (uint32_t)BEAT_US_MAX);
     registers->style.get_per_million /= 2;

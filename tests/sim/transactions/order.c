@@ -16,6 +16,7 @@ enum { TIME = REGISTER_KEYS, AXES };
 
 struct moment {
     uint64_t first[AXES], last[AXES];
+    uint64_t gaps[REGISTER_KEYS]; /* as in struct history_span */
     const struct moment *follows; /* the failure of a conflict's item; NULL: there is none */
     unsigned transaction;         /* 0: it is a single request */
     bool exists, taken;
@@ -69,6 +70,7 @@ static void add_register(struct sim_cluster *cluster, struct order *order, unsig
         moment->transaction = op->transaction;
         moment->first[key] = spans[i].first;
         moment->last[key] = spans[i].last;
+        moment->gaps[key] = spans[i].gaps;
         moment->first[TIME] = op->begin_us;
         moment->last[TIME] = op->end_us;
     }
@@ -94,6 +96,40 @@ static struct queue queue_of(const struct order *order, unsigned axis, bool by_l
     }
     qsort(queue.entries, queue.count, sizeof(*queue.entries), compare_entries);
     return queue;
+}
+
+/* Lets the span begin at the first place from `least` on that fits. Returns whether it has moved.
+ */
+static bool raise_first(struct moment *moment, unsigned key, uint64_t least)
+{
+    const uint64_t before = moment->first[key];
+
+    while (moment->gaps[key] != 0 && (moment->first[key] < least || moment->gaps[key] & 1)) {
+        moment->first[key]++;
+        moment->gaps[key] >>= 1;
+    }
+    return moment->first[key] != before;
+}
+
+/* A register can be absent at several places. Of those, this rules out the ones that lie before a
+ * moment which comes first on this axis. Returns whether it has ruled out any. */
+static bool narrow_spans(struct order *order, unsigned axis)
+{
+    const struct queue by_first = queue_of(order, axis, false), *by_last = &order->by_last[axis];
+    uint64_t reached[REGISTER_KEYS] = {0};
+    unsigned ended = 0;
+    bool narrowed = false;
+
+    for (const struct entry_by *at = by_first.entries; at < by_first.entries + by_first.count;
+         at++) {
+        for (; ended < by_last->count && by_last->entries[ended].value < at->value; ended++)
+            for (unsigned key = 0; key < REGISTER_KEYS; key++)
+                reached[key] = MAX(reached[key], by_last->entries[ended].moment->first[key]);
+        for (unsigned key = 0; key < REGISTER_KEYS; key++)
+            narrowed |= raise_first(at->moment, key, reached[key]);
+    }
+    mem_free(by_first.entries);
+    return narrowed;
 }
 
 /* The least value of the moments that are left. */
@@ -149,6 +185,8 @@ void transactions_check_order(struct sim_cluster *cluster)
     order.by_begin = queue_of(&order, TIME, false);
     for (unsigned axis = 0; axis < AXES; axis++)
         order.by_last[axis] = queue_of(&order, axis, true);
+    for (unsigned axis = 0, calm = 0; calm < AXES; axis = (axis + 1) % AXES)
+        calm = narrow_spans(&order, axis) ? 0 : calm + 1;
     while (take_moments(&order, &stuck))
         continue;
     if (stuck != 0)
