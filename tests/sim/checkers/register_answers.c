@@ -201,6 +201,15 @@ static bool is_cut_off(const struct sim_cluster *cluster, const struct register_
     return cluster->regions.has_commands || 2 * reached <= cluster->regions.founded;
 }
 
+/* Clients leave a region before it is removed, but a transaction may have begun there seconds ago.
+ */
+static bool outlasts_its_region(const struct sim_cluster *cluster, const struct history_op *op,
+                                const struct register_answer *answer)
+{
+    return op->transaction > 0 && answer->error == RPC_NOT_READY && cluster->regions.has_commands &&
+           !(cluster->workload.targets >> cluster->registers.clients[op->caller].node & 1);
+}
+
 void register_checker_failed(struct sim_cluster *cluster, unsigned key, unsigned index,
                              const struct register_answer *answer)
 {
@@ -213,7 +222,8 @@ void register_checker_failed(struct sim_cluster *cluster, unsigned key, unsigned
     if (answer->error == RPC_STALE && op->attempts > 1)
         register_broken(cluster, key, "a retry of caller %u is told `stale`", op->caller);
     if (answer->after_ms == 0 && cluster->workload.faultless &&
-        !is_cut_off(cluster, &cluster->registers.clients[op->caller]))
+        !is_cut_off(cluster, &cluster->registers.clients[op->caller]) &&
+        !excused(EXCUSE_TRANSACTION_REGION_LEAVES, outlasts_its_region(cluster, op, answer)))
         register_broken(cluster, key, "a request of caller %u fails without a fault: %.*s",
                         op->caller, (int)answer->message.size, (const char *)answer->message.data);
 }
