@@ -105,6 +105,16 @@ void watched_answer(struct requests *requests, struct proposer *proposer)
     real_answer(requests, proposer);
 }
 
+/* The messages that are held only in runs with a certain feature. */
+static unsigned kinds_of_features(enum message_kind kind)
+{
+    if (running->options.queries && (kind == MESSAGE_READ || kind == MESSAGE_APPLY))
+        return kind == MESSAGE_READ ? HOLD_READS : HOLD_APPLIES;
+    if (running->options.transactions && (kind == MESSAGE_FORWARD || kind == MESSAGE_FORWARDED))
+        return HOLD_FORWARDS;
+    return 0;
+}
+
 /* enum register_hold */
 static unsigned kinds_of(struct bytes content)
 {
@@ -120,16 +130,9 @@ static unsigned kinds_of(struct bytes content)
                                                                            : HOLD_QUESTIONS;
     if (message.kind == MESSAGE_JOINED)
         return HOLD_REPLIES;
-    if (running->options.queries && message.kind == MESSAGE_READ)
-        return HOLD_READS;
-    if (running->options.queries && message.kind == MESSAGE_APPLY)
-        return HOLD_APPLIES;
-    if (running->options.transactions &&
-        (message.kind == MESSAGE_FORWARD || message.kind == MESSAGE_FORWARDED))
-        return HOLD_FORWARDS;
     if (message.kind == MESSAGE_PURGE && message.payload.data[0] == PURGE_COMMIT)
         return HOLD_COMMITS;
-    return message.kind == MESSAGE_EXCHANGED ? HOLD_REPAIR : 0;
+    return message.kind == MESSAGE_EXCHANGED ? HOLD_REPAIR : kinds_of_features(message.kind);
 }
 
 static bool is_held(const struct sim_cluster *cluster, unsigned from, unsigned to, unsigned kinds)
