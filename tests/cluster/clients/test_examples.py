@@ -342,7 +342,7 @@ def test_the_recipes_sync_the_plain_writes_that_registers_rely_on(cluster):
 def test_the_transactions_stay_right_if_a_client_dies_or_is_overtaken_at_any_step(cluster):
     node, = cluster.start('a', partitions=16)
     reader = LocalReader(cluster.directory, node.address)
-    for name, heading in {'signup': 'a unique name', 'orders': 'repeated: idempotency keys',
+    for name, heading in {'signup': 'a unique name', 'orders': 'an idempotency key',
                           'address': 'change an email address', 'bank': 'between two accounts',
                           'fenced': '## A write that is fenced by a lock'}.items():
         reader.program(f'{name}.py', snippet(TRANSACTIONS, 'python', heading))

@@ -28,7 +28,26 @@ SEARCHES = {
     'secondary index': 'use/indexes', 'auto increment': 'use/recipes', 'count keys': 'reference/tool',
     'list buckets': 'reference/tool', 'queue': 'use/ranges', 'audit log': 'reference/status-and-log',
     'OpenTelemetry': 'use/tracing', 'optimistic locking': 'use/registers', 'conflict resolution': 'concepts',
-    'capacity planning': 'operate/sizing', 'sharding': 'concepts'}
+    'capacity planning': 'operate/sizing', 'sharding': 'concepts',
+    'atomic update two keys': 'use/transactions', 'transaction': 'use/transactions',
+    'exactly once': 'use/transactions', 'idempotency key': 'use/transactions', 'outbox': 'use/recipes',
+    'schema migration': 'use/recipes', 'count': 'use/indexes', 'change email': 'use/transactions',
+    # These come from the contents of DynamoDB's, Redis's and etcd's manuals.
+    'condition expression': 'use/coming-from', 'atomic counter': 'use/data-types',
+    'batch write': 'use/batches', 'time to live': 'use/plain-keys', 'global tables': 'use/coming-from',
+    'point-in-time recovery': 'operate/restore', 'read consistency': 'use/quorums',
+    'error handling': 'use/clients', 'data modeling': 'use/choosing', 'large items': 'use/coming-from',
+    'many-to-many relationships': 'use/indexes', 'change data capture': 'use/following',
+    'pipelining': 'use/batches', 'pub/sub': 'use/coming-from', 'keyspace notifications': 'use/following',
+    'distributed lock': 'use/registers', 'key eviction': 'use/coming-from', 'bulk loading': 'use/files',
+    'client-side caching': 'use/following', 'leaderboard': 'use/indexes',
+    'leader election': 'use/registers', 'lease': 'use/coming-from', 'service discovery': 'use/feeds',
+    'get keys by prefix': 'use/ranges', 'role-based access control': 'operate/security',
+    'defragmentation': 'use/coming-from', 'ACID': 'use/transactions', 'isolation level': 'use/transactions',
+    'unique constraint': 'use/transactions', 'hot key': 'use/transactions', 'upsert': 'use/coming-from',
+    'encryption at rest': 'operate/security', 'connection pooling': 'use/clients',
+    'exponential backoff': 'use/clients', 'time series': 'use/ranges', 'job queue': 'use/recipes',
+    'watch a key': 'use/waiting', 'hardware': 'operate/sizing', 'multi-tenancy': 'operate/tenants'}
 RESULTS = "[...document.querySelectorAll('.md-search-result__item > a:first-child')].map((a) => a.pathname)"
 DRAWN = "document.querySelectorAll('.diagram > svg:has(.node, .actor)').length"
 # The whole query arrives at once, so that no result belongs to a part of it.
