@@ -14,6 +14,11 @@
  * A listing goes through the ring, and asks for up to 65 partitions at once. A scan goes by keys,
  * and so always covers all partitions.
  *
+ * A scan of a secondary index, which users call a query, has query_plan.c and query_page.c besides:
+ * see query.h. The `query` in scan_query, slice_query and changes_query is something else: the
+ * request that a loop sends to an owner.
+ *
+ * The method `buckets` estimates the sizes of the buckets: see survey.c.
  * The method `changes`, for backups, takes the same steps: see changes.h.
  * The method `follow` has steps of its own: see follow/follow.h.
  *

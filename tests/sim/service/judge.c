@@ -19,8 +19,8 @@ enum {
     GOODPUT_PERCENT_MIN = 50,
 };
 
-/* The shares that usually fail in a series of new seeds, in per cent. node/overload/README.md has
- * the measurement, from seed 2901010000 on, which is rounded up here. */
+/* The shares that usually fail in a series of new seeds, in per cent. They were measured from seed
+ * 2901010000 on, and are rounded up. node/overload/README.md says why some seeds fail. */
 static const struct usual_shares {
     unsigned seeds, bystanders;
 } below_capacity = {3, 7}, beyond_capacity = {15, 35};
