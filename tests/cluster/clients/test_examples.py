@@ -234,7 +234,7 @@ with ThreadPoolExecutor(4) as pool:
     answers = list(pool.map(lambda number: place_order(f'o{number // 2}', {'jam': 1}), range(10)))
 assert answers[::2] == answers[1::2] and answers.count('ordered') == 6, answers
 assert refused(place_order, 'order 17', {'jam': 1}) and refused(place_order, 'negative', {'jam': -1})
-assert stock.get('jam').value == 0
+assert stock.get('jam').value == 0 and place_order('new', {'bread': 1, 'tea': 1}) == 'too little tea'
 """
 
 LOST_LOCK = INTERRUPTING + """
