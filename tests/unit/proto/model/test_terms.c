@@ -7,8 +7,10 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
+#include <jansson.h>
 
 enum { LARGE = 1 << 20 };
 
@@ -127,6 +129,54 @@ static void test_fields_are_found_as_people_write_them(void **state)
     assert_string_equal(TERMS("a", "{\"x\":NaN,\"y\":{\"a\":1},\"\\u0061\":true}"), "0300");
     assert_string_equal(TERMS("a.b a\\.b", "{\"a.b\":false,\"a\":{\"b\":true}}"), "030200");
     assert_string_equal(TERMS("a.b", "{\"a\":5}"), "0100");
+}
+
+static void test_a_name_is_found_however_it_is_escaped(void **state)
+{
+    static const char *const spellings[][2] = {
+        {"a/\"", "\\u0061\\/\\\""}, {"a\\\\", "a\\\\"},
+        {"a\\\\", "a\\u005C"},      {"größe", "gr\\u00f6\\u00DFe"},
+        {"größe", "grö\\u00dfe"},   {"поле", "\\u043f\\u043e\\u043b\\u0435"},
+        {"名前", "\\u540d\\u524d"}, {"😀x", "\\ud83d\\ude00x"},
+        {"x😀", "x\\uD83D\\uDE00"}};
+    static const char *const others[][2] = {
+        {"n", "\\n"},   {"ö", "\\u0136"}, {"ö", "\\u00f6x"},      {"öx", "\\u00f6"},
+        {"ö", "\\uf6"}, {"😀", "\\ude00"}, {"😀", "\\ud83e\\ude00"}};
+    char json[128];
+
+    (void)state;
+    for (unsigned i = 0; i < ARRAY_SIZE(spellings); i++) {
+        (void)sprintf(json, "{\"%s\":true}", spellings[i][1]);
+        assert_string_equal(TERMS(spellings[i][0], json), "0300");
+    }
+    for (unsigned i = 0; i < ARRAY_SIZE(others); i++) {
+        (void)sprintf(json, "{\"%s\":true}", others[i][1]);
+        assert_string_equal(TERMS(others[i][0], json), "0100");
+    }
+}
+
+static unsigned allocations;
+
+static void *count_allocation(size_t size)
+{
+    allocations++;
+    return malloc(size);
+}
+
+/* Jansson takes many times as long to decode a name as the search takes to pass it. */
+static void test_the_escaped_names_of_other_members_are_not_decoded(void **state)
+{
+    static const char json[] =
+        "{\"\\u043f\\u043e\\u043b\\u0435\":1,\"\\u0433\\u043e\\u0440\\u0430\":2,"
+        "\"\\ud83d\\ude00\":3,\"n\":true,\"роза\":false}";
+
+    (void)state;
+    json_set_alloc_funcs(count_allocation, free);
+    assert_string_equal(TERMS("n роза", json), "030200");
+    assert_int_equal(allocations, 0);
+    assert_string_equal(TERMS("n", "{\"\\u006e\":true}"), "0300");
+    assert_int_not_equal(allocations, 0);
+    json_set_alloc_funcs(malloc, free);
 }
 
 static void test_a_marked_field_has_a_term_for_each_element(void **state)
@@ -249,6 +299,8 @@ int main(void)
         cmocka_unit_test(test_scalars_sort_by_type_and_then_by_value),
         cmocka_unit_test(test_long_strings_differ_by_their_digest),
         cmocka_unit_test(test_fields_are_found_as_people_write_them),
+        cmocka_unit_test(test_a_name_is_found_however_it_is_escaped),
+        cmocka_unit_test(test_the_escaped_names_of_other_members_are_not_decoded),
         cmocka_unit_test(test_a_marked_field_has_a_term_for_each_element),
         cmocka_unit_test(test_what_no_query_matches_leaves_a_remark),
         cmocka_unit_test(test_no_value_takes_more_than_linear_time),
