@@ -66,6 +66,52 @@ void secondary_load(struct replica *replica, struct bytes saved)
     }
 }
 
+/* --- readiness at all loops --- */
+
+/* The loops name an index by its place in the epoch. A drop shifts the places, so until the next
+ * reports of the other loops, a query may choose another of the indexes that fit. */
+static unsigned bit_of(const struct sorted_index *index)
+{
+    assert(index->declared > 0 && index->declared <= INDEXES_MAX);
+    return 2 * (index->declared - 1) + index->set.name.registers;
+}
+
+void secondary_note_other_loops(struct replica *replica, const struct loop_status *loops)
+{
+    const struct node_config *config = &replica->env->config;
+
+    for (unsigned word = 0; word < ARRAY_SIZE(loops->unready_indexes); word++) {
+        uint64_t bits = 0;
+
+        for (unsigned i = 0; i < config->loops; i++)
+            bits |= i == config->loop ? 0 : loops[i].unready_indexes[word];
+        replica->sorted.unready_elsewhere[word] = bits;
+    }
+}
+
+bool secondary_is_ready(const struct replica *replica, struct sorted_name name)
+{
+    const struct sorted_index *index = secondary_find(replica, name);
+    const unsigned bit = bit_of(index);
+
+    return index->state == SORTED_READY &&
+           !(replica->sorted.unready_elsewhere[bit / 64] >> bit % 64 & 1);
+}
+
+struct indexes secondary_list_ready(const struct replica *replica, struct bytes bucket,
+                                    bool registers)
+{
+    const struct indexes *declared = &replica->cluster->epoch->indexes;
+    struct indexes ready = {0};
+
+    for (unsigned i = 0; i < declared->count; i++) {
+        if (bytes_equal(declared_bucket(&declared->at[i]), bucket) &&
+            secondary_is_ready(replica, name_of(&declared->at[i], registers)))
+            (void)indexes_add(&ready, &declared->at[i]);
+    }
+    return ready;
+}
+
 /* --- reports --- */
 
 static void add_to_report(const struct replica *replica, const struct sorted_index *index,
@@ -106,6 +152,8 @@ void secondary_observe(const struct replica *replica, struct loop_status *status
         status->secondary_bytes += names_memory(&index->set.names);
         status->secondary_building += index->state == SORTED_BUILDING;
         status->secondary_dropped += index->state == SORTED_TOO_LARGE;
+        if (index->state != SORTED_READY && index->declared > 0)
+            status->unready_indexes[bit_of(index) / 64] |= UINT64_C(1) << bit_of(index) % 64;
         if (index->state == SORTED_TOO_LARGE)
             sorted_note_dropped(index, &status->dropped_secondary);
     }

@@ -12,7 +12,6 @@
 
 #include "node/replica/sorted/sorted.h"
 
-struct declared_index;
 struct loop_status;
 
 /* What a loop has of one declaration, for plain keys and registers together. */
@@ -25,6 +24,11 @@ struct secondary_report {
 
 /* Returns NULL if this loop's epoch does not declare the index. */
 struct sorted_index *secondary_find(const struct replica *replica, struct sorted_name name);
+/* Whether all loops of this node have the index ready. It must be in the loop's epoch. */
+bool secondary_is_ready(const struct replica *replica, struct sorted_name name);
+/* Lists those of the bucket's indexes for which that holds. The caller frees the list. */
+struct indexes secondary_list_ready(const struct replica *replica, struct bytes bucket,
+                                    bool registers);
 /* `declared` must be in the loop's epoch. */
 struct secondary_report secondary_report(const struct replica *replica,
                                          const struct declared_index *declared);
@@ -33,3 +37,5 @@ struct secondary_report secondary_report(const struct replica *replica,
 uint64_t secondary_memory_left(const struct replica *replica);
 /* Fills in the fields of `status` that concern secondary indexes. */
 void secondary_observe(const struct replica *replica, struct loop_status *status);
+/* `loops` has what each loop of this node has told the others last. */
+void secondary_note_other_loops(struct replica *replica, const struct loop_status *loops);

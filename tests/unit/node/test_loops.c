@@ -601,6 +601,32 @@ static void test_a_secondary_index_borrows_no_memory_from_other_loops(void **sta
     assert_int_equal(index->state, SORTED_TOO_LARGE);
 }
 
+static void test_a_secondary_index_is_ready_only_if_all_loops_have_it(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer fields = {0};
+    struct fixture *f = *state;
+    struct sorted_index *indexes[LOOPS][2];
+
+    make(f, NULL);
+    serve(f);
+    assert_null(index_fields_add(&fields, bytes_of_string("n")));
+    for (unsigned i = 0; i < 2 * LOOPS; i++) {
+        const struct sorted_name name = {bytes_of_string("b"), i % 2, buffer_bytes(&fields)};
+
+        indexes[i / 2][i % 2] = sorted_find_or_add(&f->nodes[i / 2]->replica, name);
+        indexes[i / 2][i % 2]->declared = INDEXES_MAX;
+    }
+    for (unsigned ready = 0; ready < 2; ready++) {
+        indexes[2][1]->state = ready ? SORTED_READY : SORTED_BUILDING;
+        run(f, 100);
+        for (unsigned i = 0; i < LOOPS; i++) {
+            assert_true(secondary_is_ready(&f->nodes[i]->replica, indexes[i][0]->set.name));
+            assert_int_equal(secondary_is_ready(&f->nodes[i]->replica, indexes[i][1]->set.name),
+                             ready);
+        }
+    }
+}
+
 static void test_a_move_may_overdraw_for_the_tombstones_of_another_loop(void **state)
 {
     const struct loop_status other = {
@@ -666,6 +692,7 @@ int main(void)
         TEST(test_tls_at_another_loop_takes_memory_from_the_keys),
         TEST(test_a_build_in_another_loop_displaces_no_sorted_index),
         TEST(test_a_secondary_index_borrows_no_memory_from_other_loops),
+        TEST(test_a_secondary_index_is_ready_only_if_all_loops_have_it),
         TEST(test_a_loop_with_few_keys_may_sort_in_its_equal_share_while_that_is_unused),
         TEST(test_a_move_may_overdraw_for_the_tombstones_of_another_loop),
         TEST(test_the_forecast_counts_the_room_and_the_new_keys_of_all_loops),

@@ -28,12 +28,16 @@ static bool answer_has(struct fixture *f, uint32_t request, const char *words)
     return memmem(answer->data, answer->size, words, strlen(words)) != NULL;
 }
 
-static uint32_t ask_for_index(struct fixture *f, enum rpc_method method, const char *field)
+/* `names` has one field, or two with a space between them. */
+static uint32_t ask_for_index(struct fixture *f, enum rpc_method method, const char *names)
 {
     CLEANUP(buffer_fini) struct buffer fields = {0};
+    const char *space = strchr(names, ' ');
 
-    pack_array(&fields, 1);
-    pack_str(&fields, field);
+    pack_array(&fields, space ? 2 : 1);
+    pack_str_bytes(&fields, bytes_of(names, strcspn(names, " ")));
+    if (space)
+        pack_str(&fields, space + 1);
     return node_rig_batch(&f->rig, 0, method, buffer_bytes(&fields), NULL);
 }
 
@@ -550,6 +554,17 @@ static void test_neither_a_scan_nor_a_new_declaration_displaces_an_index(void **
     assert_int_equal(found(f, by_tag), DOCUMENTS);
 }
 
+static void test_a_new_index_without_room_takes_no_query_from_an_older_one(void **state)
+{
+    struct fixture *f = indexed(state, 1, "n m");
+
+    leave_spare(f, 3 * KIB);
+    declare(f, "n");
+    node_rig_run(&f->rig, 500);
+    assert_int_equal(index_at(f, 0, "n")->state, SORTED_TOO_LARGE);
+    assert_int_equal(found(f, by_n), DOCUMENTS);
+}
+
 static void test_a_followers_notices_of_expiry_displace_no_index(void **state)
 {
     enum { EXPIRING = 8000 }; /* The first 4,096 notices are made in any case. */
@@ -847,6 +862,7 @@ int main(void)
         TEST(test_a_burst_of_writes_cannot_take_an_index_far_beyond_the_limit),
         TEST(test_a_build_books_the_time_for_its_terms),
         TEST(test_neither_a_scan_nor_a_new_declaration_displaces_an_index),
+        TEST(test_a_new_index_without_room_takes_no_query_from_an_older_one),
         TEST(test_a_followers_notices_of_expiry_displace_no_index),
         TEST(test_a_build_displaces_an_index_of_keys_only_if_it_will_fit_then),
         TEST(test_builds_that_fail_become_rare),
