@@ -5,7 +5,7 @@
  * the indexes of keys, but differ from those in three ways:
  *
  * - Only the epoch creates and removes them (secondary.c). Neither a query nor a peer does.
- * - They give way only to writes, and come back by themselves (secondary_memory.c).
+ * - Once built, they give way only to writes, and come back by themselves (secondary_memory.c).
  * - The node's readiness never waits for them. All nodes may have to build one at the same time,
  *   and gets and puts must go on meanwhile. */
 #pragma once

@@ -2,9 +2,10 @@
  *
  * Decides when a secondary index gives up its memory, and when it is built again.
  *
- * These decisions count the memory of the indexes of keys as free, because sorted_make_room drops
- * those to make room. So no reader can displace a secondary index. Nor can a new declaration,
- * because builds give way before the indexes that are ready. That leaves the growth of the data. */
+ * For an index that is ready, the memory of the indexes of keys counts as free, because
+ * sorted_make_room drops those to make room. So no reader can displace it. Nor can a new
+ * declaration, because a build gives way before the indexes that are ready, and before the indexes
+ * of keys that serve scans. That leaves the growth of the data. */
 #include "node/replica/private.h"
 #include "node/store/index/buckets.h"
 
@@ -41,6 +42,12 @@ static int64_t room_bytes(const struct replica *replica)
             used -= sorted_bytes(replica, index);
     }
     return limit_bytes(replica) - (int64_t)used;
+}
+
+/* The same for builds, which must also leave the indexes of keys that serve scans alone. */
+static int64_t room_for_builds(const struct replica *replica)
+{
+    return MIN(room_bytes(replica), sorted_room_beside_scans(replica));
 }
 
 uint64_t secondary_memory_left(const struct replica *replica)
@@ -148,7 +155,7 @@ static void give_up(struct replica *replica, struct sorted_index *index)
     struct secondary_shortage *shortage = &index->shortage;
     const uint64_t pause_ms = index->state == SORTED_BUILDING ? 2 * shortage->pause_ms : 0;
     const int64_t bytes = (int64_t)names_memory(&index->set.names);
-    const int64_t room = room_bytes(replica);
+    const int64_t room = room_for_builds(replica);
 
     *shortage = (struct secondary_shortage){
         .since_ms = replica->env->now_ms,
@@ -161,19 +168,24 @@ static void give_up(struct replica *replica, struct sorted_index *index)
                       "queries that need it; it is built again when it fits");
 }
 
+static bool lacks_room(const struct replica *replica, const struct sorted_index *index)
+{
+    return (index->state == SORTED_BUILDING ? room_for_builds(replica) : room_bytes(replica)) < 0;
+}
+
 void secondary_make_room(struct replica *replica)
 {
     struct sorted_index *index;
 
     if ((int64_t)replica_key_memory(replica) <= limit_bytes(replica))
         return;
-    while (room_bytes(replica) < 0 && (index = first_to_yield(&replica->sorted)) != NULL)
+    while ((index = first_to_yield(&replica->sorted)) != NULL && lacks_room(replica, index))
         give_up(replica, latest_of_similar(&replica->sorted, index));
 }
 
 bool secondary_end_futile_build(struct replica *replica)
 {
-    const int64_t room = room_bytes(replica);
+    const int64_t room = room_for_builds(replica);
 
     for (unsigned i = 0; i < replica->sorted.sets.count; i++) {
         struct sorted_index *index = sorted_at(&replica->sorted, i);
@@ -201,6 +213,6 @@ void secondary_retry(struct replica *replica, struct sorted_index *index)
     enough =
         MIN(index->needed_bytes + index->needed_bytes / MARGIN_PART, 2 * shortage->failed_bytes);
     if (waited_ms >= TRY_ANYWAY_MS ||
-        (waited_ms >= shortage->pause_ms && room_bytes(replica) >= (int64_t)enough))
+        (waited_ms >= shortage->pause_ms && room_for_builds(replica) >= (int64_t)enough))
         sorted_begin_build(replica, index);
 }

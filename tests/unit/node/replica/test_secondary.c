@@ -600,13 +600,64 @@ static struct sorted_index *large_index_of_keys(struct fixture *f, const char *b
     return index;
 }
 
-static void test_a_build_displaces_an_index_of_keys_only_if_it_will_fit_then(void **state)
+/* Declares an index of about 1,200 KiB, which fits only in place of the given index of keys. */
+static const struct sorted_index *declare_beside(struct fixture *f, const struct sorted_index *keys)
+{
+    assert_true(names_memory(&keys->set.names) >= 3000 * KIB);
+    put_documents(f, DOCUMENTS, 200);
+    leave_spare(f, 100 * KIB);
+    declare(f, "tags[]");
+    node_rig_run(&f->rig, 5000);
+    return index_at(f, 0, "tags[]");
+}
+
+static void test_a_build_waits_until_an_index_of_keys_is_idle(void **state)
 {
     struct fixture *f = indexed(state, 1, "n");
-    const struct sorted_index *keys;
+    struct sorted_index *keys = large_index_of_keys(f, "other", 3000 * KIB);
+    const struct sorted_index *index = declare_beside(f, keys);
+
+    assert_int_equal(index->state, SORTED_TOO_LARGE);
+    assert_int_equal(failures_in(f, index, 10), 0);
+    assert_int_equal(keys->state, SORTED_READY);
+    keys->used_wall_ms -= 10 * MINUTE_MS;
+    node_rig_run(&f->rig, 5000);
+    assert_int_equal(keys->state, SORTED_TOO_LARGE);
+    assert_int_equal(index->state, SORTED_READY);
+}
+
+/* Writes fill a secondary index even while its build pauses for the indexes of keys. */
+static void test_a_build_spares_an_index_of_keys_that_a_start_builds_again(void **state)
+{
+    struct fixture *f = indexed(state, 1, "n");
+    struct sorted_index *keys = large_index_of_keys(f, "other", 3000 * KIB);
+
+    keys->state = SORTED_BUILDING;
+    keys->awaited = true;
+    (void)declare_beside(f, keys);
+    put_documents(f, DOCUMENTS + 200, 32);
+    node_rig_run(&f->rig, 500);
+    assert_int_equal(index_at(f, 0, "tags[]")->state, SORTED_TOO_LARGE);
+    assert_int_equal(keys->state, SORTED_BUILDING);
+}
+
+static void test_the_first_scan_of_a_bucket_ends_no_build(void **state)
+{
+    struct fixture *f = indexed(state, 1, "n");
+    struct sorted_index *keys = large_index_of_keys(f, "other", 3000 * KIB);
+
+    keys->state = SORTED_BUILDING;
+    assert_int_equal(declare_beside(f, keys)->state, SORTED_READY);
+}
+
+static void test_a_build_displaces_an_idle_index_only_if_it_will_fit_then(void **state)
+{
+    struct fixture *f = indexed(state, 1, "n");
+    struct sorted_index *keys;
 
     put_documents(f, DOCUMENTS, 200);
     keys = large_index_of_keys(f, "other", 200 * KIB);
+    keys->used_wall_ms -= 10 * MINUTE_MS;
     leave_spare(f, 100 * KIB);
     stall_reads(f, true); /* so that only the next writes fill the index */
     declare(f, "tags[]");
@@ -616,7 +667,7 @@ static void test_a_build_displaces_an_index_of_keys_only_if_it_will_fit_then(voi
     assert_int_equal(index_at(f, 0, "tags[]")->state, SORTED_TOO_LARGE);
     assert_in_range(index_at(f, 0, "tags[]")->needed_bytes, 600 * KIB, 2400 * KIB);
     assert_int_equal(keys->state, SORTED_READY);
-    (void)large_index_of_keys(f, "other", 3000 * KIB);
+    large_index_of_keys(f, "other", 3000 * KIB)->used_wall_ms -= 10 * MINUTE_MS;
     leave_spare(f, 100 * KIB);
     node_rig_run(&f->rig, 5000);
     assert_int_equal(keys->state, SORTED_TOO_LARGE);
@@ -864,7 +915,10 @@ int main(void)
         TEST(test_neither_a_scan_nor_a_new_declaration_displaces_an_index),
         TEST(test_a_new_index_without_room_takes_no_query_from_an_older_one),
         TEST(test_a_followers_notices_of_expiry_displace_no_index),
-        TEST(test_a_build_displaces_an_index_of_keys_only_if_it_will_fit_then),
+        TEST(test_a_build_waits_until_an_index_of_keys_is_idle),
+        TEST(test_a_build_spares_an_index_of_keys_that_a_start_builds_again),
+        TEST(test_the_first_scan_of_a_bucket_ends_no_build),
+        TEST(test_a_build_displaces_an_idle_index_only_if_it_will_fit_then),
         TEST(test_builds_that_fail_become_rare),
         TEST(test_an_index_is_built_again_although_its_estimate_is_too_high),
         TEST(test_an_index_is_built_again_when_its_bucket_has_shrunk),
