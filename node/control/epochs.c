@@ -65,10 +65,13 @@ static void tell_epoch(struct control *control)
 static void tell_progress(struct control *control)
 {
     const struct epoch_progress *progress = &control->progress.content;
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
 
-    control_tell_all(control, &(struct note){.kind = NOTE_PROGRESS},
-                     bytes_of(progress, offsetof(struct epoch_progress, waiting) +
-                                            progress->count * sizeof(progress->waiting[0])));
+    changes_encode(&control->wanted, &bytes);
+    buffer_append(&bytes, progress,
+                  offsetof(struct epoch_progress, waiting) +
+                      progress->count * sizeof(progress->waiting[0]));
+    control_tell_all(control, &(struct note){.kind = NOTE_PROGRESS}, buffer_bytes(&bytes));
 }
 
 void control_tell_first_epoch(struct control *control)

@@ -101,22 +101,6 @@ static uint64_t declaring_buckets(const struct changes *wanted)
     return bits;
 }
 
-static struct coming_indexes list_coming(const struct changes *wanted)
-{
-    struct coming_indexes coming = {0};
-
-    for (unsigned i = 0; i < wanted->count; i++)
-        if (wanted->at[i].kind == CHANGE_INDEX && coming.count++ < ARRAY_SIZE(coming.digests))
-            coming.digests[coming.count - 1] = progress_index_digest(&wanted->at[i].index);
-    return coming;
-}
-
-static void describe_declarations(const struct control *control, struct epoch_progress *progress)
-{
-    progress->declaring = declaring_buckets(&control->wanted);
-    progress->coming = list_coming(&control->wanted);
-}
-
 static void describe_epoch(const struct control *control, struct epoch_progress *progress)
 {
     const struct epoch *epoch = control->epoch;
@@ -128,7 +112,7 @@ static void describe_epoch(const struct control *control, struct epoch_progress 
     progress->held_until_ms = epoch->held_until_ms;
     progress->entered_ms = control->epochs.entered_ms;
     progress->wanted = count_wanted(control);
-    describe_declarations(control, progress);
+    progress->declaring = declaring_buckets(&control->wanted);
     progress->needs_force = control->agreement.needs_force;
     progress->may_keep = control_may_cancel_removal(control);
     progress->changing =
@@ -210,22 +194,21 @@ static bool list_waiting(const struct control *control, const struct announcemen
 
 bool progress_begin(struct progress_report *state, const struct control *control)
 {
-    describe_declarations(control, &state->content);
-    return state->content.coming.count > 0;
+    state->content.declaring = declaring_buckets(&control->wanted);
+    return changes_of_indexes(&control->wanted) > 0;
 }
 
 uint64_t progress_step(struct progress_report *state, const struct control *control,
                        const struct announcement *own)
 {
     struct epoch_progress *progress = &state->content;
-    const struct coming_indexes coming = list_coming(&control->wanted);
-    bool news = progress->number != own->number || progress->wanted != count_wanted(control) ||
-                memcmp(&progress->coming, &coming, sizeof(coming)) != 0 ||
+    bool news = progress->number != own->number || state->wanted_digest != control->wanted.digest ||
                 progress->may_keep != control_may_cancel_removal(control) ||
                 control->give_up.outlook_is_news || control->rehearsal.is_news;
 
     assert(own->number == control->epoch->number);
     if (news) {
+        state->wanted_digest = control->wanted.digest;
         describe_epoch(control, progress);
         progress->give_up = control->give_up.outlook;
         progress->shortfall = control->rehearsal.shortfall;

@@ -166,19 +166,42 @@ static void print_table(const json_t *rows, const char *region)
         print_advice(row);
 }
 
-/* Asks one node which indexes there are. Returns their empty sums, or NULL on failure. */
+static void print_waiting(const json_t *declared)
+{
+    const json_t *members = json_object_get(declared, "waiting_for");
+
+    JSON_EACH (change, json_object_get(declared, "waiting")) {
+        printf("\nThe %s of the index", json_get_string(change, "change"));
+        print_name(change);
+        (void)fputs(json_array_size(members) > 0 ? " waits for" : " waits", stdout);
+        print_words(members);
+        puts(".\nIt takes effect when all members have agreed, and cannot be called off. See shoal "
+             "status.");
+    }
+}
+
+/* Returns a new reference to the array with this name, or an empty array if there is none. */
+static json_t *array_in(const json_t *object, const char *name)
+{
+    json_t *array = json_object_get(object, name);
+
+    return array ? json_incref(array) : json_array();
+}
+
+/* Asks one node which indexes there are. Returns its answer, or NULL on failure. */
 static json_t *ask_declarations(struct tool *tool)
 {
     struct shoal_request request = {.method = SHOAL_INDEXES,
                                     .bucket = shoal_text(tool->arguments.positional[0])};
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
-    json_auto_t *answer = NULL;
-    json_t *sums;
 
-    if (tool_call(tool, &request, &reply) != TOOL_OK)
-        return NULL;
-    answer = json_of_packed(reply.result);
-    sums = json_array();
+    return tool_call(tool, &request, &reply) == TOOL_OK ? json_of_packed(reply.result) : NULL;
+}
+
+static json_t *empty_sums(const json_t *answer)
+{
+    json_t *sums = json_array();
+
     JSON_EACH (index, json_object_get(answer, "indexes")) {
         (void)json_array_append_new(sums, json_pack("{sO sO s{}}", "bucket",
                                                     json_object_get(index, "bucket"), "fields",
@@ -189,8 +212,9 @@ static json_t *ask_declarations(struct tool *tool)
 
 enum exit_code tool_list_indexes(struct tool *tool)
 {
-    json_auto_t *sums = ask_declarations(tool), *missing = json_object(), *rows = json_array();
-    json_auto_t *layout = sums ? tool_ask(tool, SHOAL_LAYOUT) : NULL;
+    json_auto_t *declared = ask_declarations(tool), *sums = empty_sums(declared);
+    json_auto_t *missing = json_object(), *rows = json_array();
+    json_auto_t *layout = declared ? tool_ask(tool, SHOAL_LAYOUT) : NULL;
     json_auto_t *samples = NULL;
     const char *region = json_get_string(layout, "region");
     struct survey survey = {.sums = sums,
@@ -213,14 +237,19 @@ enum exit_code tool_list_indexes(struct tool *tool)
     }
     samples = index_samples_take(tool, rows);
     if (tool->arguments.json) {
-        json_print(json_pack("{sO ss sb sO sO}", "indexes", rows, "region", region, "complete",
-                             is_complete(&survey), "missing", missing, "samples", samples));
-    } else if (json_array_size(rows) > 0) {
+        json_print(json_pack("{sO ss sb sO sO so so}", "indexes", rows, "region", region,
+                             "complete", is_complete(&survey), "missing", missing, "samples",
+                             samples, "waiting", array_in(declared, "waiting"), "waiting_for",
+                             array_in(declared, "waiting_for")));
+        return TOOL_OK;
+    }
+    if (json_array_size(rows) > 0) {
         print_table(rows, region);
         index_samples_print(samples);
     } else {
         puts(tool->arguments.positional_count > 0 ? "the bucket has no secondary index"
                                                   : "no bucket has a secondary index");
     }
+    print_waiting(declared);
     return TOOL_OK;
 }

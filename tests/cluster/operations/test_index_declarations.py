@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Declaring and dropping secondary indexes on real nodes. test_index_declaration.c has the races."""
+import json
+
 from harness.changes import command, wait_away
-from harness.cluster import Refused, refused, wait_until
+from harness.cluster import Refused, refused, shoal, wait_until
 from harness.tokens import Tokens, needs, start_with
 
 DONE = {'declared': True}
@@ -81,6 +83,30 @@ def test_limits_holds_and_absent_members(cluster):
     wait_away(a, 'c')
     error = str(refused('refused', 'are down', a.call, 'drop_index', 'users', ['email']))
     assert 'but b, c are' in error or 'but c, b are' in error
+
+
+def test_the_tool_shows_which_changes_wait_and_for_whom(cluster):
+    def index(*words):
+        return shoal('index', *words, '--node', a.address)
+
+    a, b = cluster.start('ab', loops=2)
+    declare(a, 'tickets', 'status')
+    declare(a, 'users', 'email')
+    assert 'waits' not in index().stdout
+    b.kill()  # The next two calls come before a has noticed that.
+    assert a.call('drop_index', 'tickets', ['status']) == {'dropped': False}
+    assert a.call('declare_index', 'jobs', ['owner', 'due']) == {'declared': False}
+    wait_away(a, 'b')
+    text = index().stdout
+    assert 'The drop of the index tickets status waits for b.' in text
+    assert 'The declaration of the index jobs owner due waits for b.' in text
+    listed = json.loads(index('jobs', '--json').stdout)
+    assert listed['waiting'] == [{'bucket': 'am9icw==', 'fields': ['owner', 'due'], 'change': 'declaration'}]
+    assert listed['waiting_for'] == ['b'] and 'waits' not in index('users').stdout
+    assert a.call('declare_index', 'users', ['email']) == DONE
+    b.start()
+    wait_until('nothing waits', lambda: 'waiting' not in a.call('indexes', None))
+    assert [each['bucket'] for each in a.call('indexes', None)['indexes']] == [b'users', b'jobs']
 
 
 def test_any_token_for_the_bucket_may_repeat_a_declaration(cluster):

@@ -337,6 +337,66 @@ static void test_a_declaration_that_waits_is_neither_called_off_nor_dropped(void
     assert_int_equal(epoch_at(f, 2)->indexes.count, 1);
 }
 
+static bool says(struct fixture *f, uint32_t request, const char *words)
+{
+    const struct buffer *answer = &f->rig.answers[request].bytes;
+
+    return memmem(answer->data, answer->size, words, strlen(words)) != NULL;
+}
+
+/* Declares "a" and "b", and begins to drop "a" before the death of machine 2 is noticed. */
+static void leave_a_drop_waiting(struct fixture *f)
+{
+    form(f, 3, 3);
+    declare(f, "a");
+    declare(f, "b");
+    node_rig_run(&f->rig, 1500);
+    node_rig_kill(&f->rig, 2);
+    assert_int_equal(node_rig_number(&f->rig, ask(f, 0, RPC_DROP_INDEX, "a"), "dropped", NULL), 0);
+    node_rig_run(&f->rig, 100);
+}
+
+/* With the rig's fixed seed, the others would take the new run's announcements for old ones. */
+static void draw_another_seed(struct node_config *config)
+{
+    config->seed += NODE_RIG_NODES;
+}
+
+static void test_a_declaration_is_not_done_while_a_drop_waits(void **state)
+{
+    struct fixture *f = *state;
+
+    leave_a_drop_waiting(f);
+    for (unsigned i = 0; i < 2; i++)
+        assert_true(!is_declared(f, i, "a") && is_declared(f, i, "b"));
+    node_rig_run(&f->rig, 20000);
+    for (unsigned i = 0; i < 2; i++) {
+        const uint32_t request = ask(f, i, RPC_DECLARE_INDEX, "a");
+
+        assert_string_equal(code(f, request), "refused");
+        assert_true(says(f, request, "a drop of this index waits for gamma"));
+        assert_true(is_declared(f, i, "b"));
+    }
+    f->rig.configure = draw_another_seed;
+    node_rig_start(&f->rig, 2);
+    node_rig_run(&f->rig, 10000);
+    assert_int_equal(epoch_at(f, 0)->indexes.count, 1);
+    declare(f, "a");
+    node_rig_run(&f->rig, 3000);
+    assert_int_equal(epoch_at(f, 2)->indexes.count, 2);
+}
+
+static void test_a_starting_member_remembers_a_drop_that_waits(void **state)
+{
+    struct fixture *f = *state;
+
+    leave_a_drop_waiting(f);
+    node_rig_kill(&f->rig, 1);
+    node_rig_start(&f->rig, 1);
+    assert_int_not_equal(f->rig.machines[1].node->env.phase, NODE_SERVING);
+    assert_true(!is_declared(f, 1, "a") && is_declared(f, 1, "b"));
+}
+
 static void give_up_soon(struct node_config *config)
 {
     config->give_up_after_ms = 5000;
@@ -378,6 +438,8 @@ int main(void)
         TEST(test_a_starting_member_does_not_call_the_index_dropped),
         TEST(test_a_repetition_is_done_at_once_after_a_restart),
         TEST(test_a_declaration_that_waits_is_neither_called_off_nor_dropped),
+        TEST(test_a_declaration_is_not_done_while_a_drop_waits),
+        TEST(test_a_starting_member_remembers_a_drop_that_waits),
         TEST(test_a_waiting_index_does_not_keep_a_member_from_being_given_up),
     };
 
