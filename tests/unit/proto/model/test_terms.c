@@ -108,6 +108,9 @@ static void test_scalars_sort_by_type_and_then_by_value(void **state)
     assert_int_equal(compare_scalars("1", "1.0"), 0);
     assert_int_equal(compare_scalars("100", "1E2"), 0);
     assert_int_equal(compare_scalars("0", "-0"), 0);
+    assert_int_equal(compare_scalars("0", "1e-400"), 0);
+    assert_int_equal(compare_scalars("{}", "1e400"), 0);
+    assert_int_equal(compare_scalars("{}", "-1e400"), 0);
     assert_int_equal(compare_scalars("\"\\u00e9\"", "\"\xc3\xa9\""), 0);
 }
 
