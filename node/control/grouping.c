@@ -96,6 +96,7 @@ static int declare(struct control *control, const struct grouped_bucket *bucket,
     CLEANUP(changes_fini) struct changes changes = {0};
 
     if (take_refusal(control, grouped_bucket_name(bucket))) {
+        /* The libraries tell by the first four words that the declaration has ended. */
         return rpc_refuse(ret_refusal, RPC_REFUSED,
                           "only an empty bucket can get groups, and this one has keys, or deleted "
                           "keys that are not purged yet, which takes minutes; declare a new "

@@ -7,7 +7,7 @@ import pytest
 
 from harness.admin import metrics, start_with_admin, wait_advice
 from harness.changes import command, newcomers, repeating, wait_away
-from harness.client_rules import fails
+from harness.client_rules import behind_proxies, fails
 from harness.cluster import refused, wait_until, wait_whole
 from harness.faults import Faults
 from harness.node_client import NodeClient
@@ -169,10 +169,19 @@ def test_the_libraries_declare_groups(cluster):
         with connect([node.address for node in nodes]) as db:
             db.declare_groups(name, '/')
             db.declare_groups(name, '/')
-            fails('Unavailable', 'cannot be changed', db.declare_groups, name, ':')
-            fails('Unavailable', 'only an empty bucket', db.declare_groups, 'used', '/')
+            assert not fails('Unavailable', 'cannot be changed', db.declare_groups, name, ':').may_apply
+            assert not fails('Unavailable', 'only an empty bucket', db.declare_groups, 'used', '/').may_apply
             fails('BadRequest', 'separator', db.declare_groups, 'other', '::')
         assert f'bucket {name} has groups' in command(nodes[0], 'group')
+
+
+def test_a_declaration_that_gets_no_answer_may_apply(cluster):
+    proxy, = behind_proxies(cluster, 'a')
+    proxy.faults['group'] = b''
+    for name, connect in ('python', shoal.Client), ('node', NodeClient):
+        with connect([proxy.address]) as db:
+            db.ping()
+            assert fails('Timeout', '', db.declare_groups, name, '/', timeout_ms=500).may_apply
 
 
 def test_workers_declare_together_and_need_no_right_for_groups_that_exist(cluster):

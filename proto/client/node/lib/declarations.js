@@ -10,6 +10,7 @@ import { protocolOptions, toBytes } from './options.js';
 /** @import { Request } from './request.js' */
 
 const POLL_MS = 50;
+const NOT_EMPTY = 'only an empty bucket'; // This refusal comes when the members have given the groups up.
 const TIMEOUT_MS = 60_000;
 const FIELDS_BYTES_MAX = 16384; // Nodes name their lower limit, but close the connection at a huge request.
 /** For each method: the field of its answer that tells its end, and what the members must confirm. */
@@ -51,9 +52,9 @@ export async function declare(newRequest, method, bucket, subject, given) {
       const error = asShoalError(cause);
       lacksAnswer ||= request.wasSent && Boolean(request.failedAt);
       if (error.code === 'overloaded' && now() < until) continue; // A node before 0.8 takes one declaration at a time.
-      // A change of indexes that has begun may end later, such as when a member is back.
+      // A change that has begun may end later, such as when a member is back.
       lacksAnswer ||= request.wasSent && (error.code === 'closed' || isTemporary(error));
-      error.mayApply = method !== 'group' && (hasChanged || lacksAnswer);
+      error.mayApply = (hasChanged || lacksAnswer) && !error.message.startsWith(NOT_EMPTY);
       throw Object.assign(error, { bucket: String(name) });
     }
   }

@@ -15,6 +15,7 @@ from ._types import Answer, Data, Index
 _POLL_S = 0.05
 _TIMEOUT_MS = 60000
 _FIELDS_BYTES_MAX = 16384  # Nodes name their lower limit, but close the connection at a huge request.
+_NOT_EMPTY = 'only an empty bucket'  # This refusal comes when the members have given the groups up.
 # For each method: the field of its answer that tells its end, and what the members must confirm.
 _GOALS = {'group': ('grouped', 'the bucket is empty'), 'declare_index': ('declared', 'they have the index'),
           'drop_index': ('dropped', 'the index is dropped')}
@@ -69,9 +70,9 @@ def _repeat(client: BaseClient, method: str, bucket: Data, subject: object,
         except ShoalError as error:  # A node before 0.8 takes one declaration at a time.
             lacks_answer |= request.repeated > 0
             if error.code != 'overloaded' or now() >= until:
-                # A change of indexes that has begun may end later, such as when a member is back.
+                # A change that has begun may end later, such as when a member is back.
                 lacks_answer |= request.node is not None and (error.code == 'closed' or is_temporary(error))
-                error.may_apply = method != 'group' and (has_changed or lacks_answer)
+                error.may_apply = (has_changed or lacks_answer) and not error.message.startswith(_NOT_EMPTY)
                 raise
         yield _POLL_S
         request = _request(client, method, timeout_ms)
