@@ -5,6 +5,7 @@
 #include "proto/model/json_view.h"
 #include "proto/tool/reads/hints.h"
 #include "proto/tool/reads/sample.h"
+#include "proto/wire/rpc.h"
 
 /* The values of the kind of key that the query has asked for. */
 struct evidence {
@@ -236,11 +237,12 @@ void hint_at_declaration(const struct tool *tool, const struct shoal_reply *refu
 {
     static const char call[] = "needs declare_index(";
     const char *text = strstr(refusal->message, call);
-    char names[1 + INDEX_FIELDS_MAX][sizeof(refusal->message)];
+    char names[1 + INDEX_FIELDS_MAX][RPC_MESSAGE_SIZE_MAX];
     const char *words[ARRAY_SIZE(names)];
     unsigned count = 0;
 
-    if (!text || !reply_has_reason(refusal, REASON_NO_INDEX) || tool->arguments.json)
+    if (!text || strlen(text) >= sizeof(names[0]) || !reply_has_reason(refusal, REASON_NO_INDEX) ||
+        tool->arguments.json)
         return;
     for (text += strlen(call); count < ARRAY_SIZE(names) && take_literal(&text, names[count]);
          count++)

@@ -203,6 +203,13 @@ def test_the_advice_of_a_refusal_leads_to_the_documents(cluster: Cluster) -> Non
         assert found(node, corrected) == keys.split(), corrected
 
 
+def test_the_advised_command_has_long_names_in_full(cluster: Cluster) -> None:
+    node, longest = start(cluster), 'x' * 80
+    node.call('put', 'customer_orders', 'k', json.dumps({'customer_id': 7, 'created_at': 1, longest: 2}))
+    for query in where(customer_id=7) + ' --order-by created_at', f'--order-by {longest} --at-least 2':
+        assert found(node, query, 'customer_orders') == ['k']
+
+
 def test_the_advised_call_works_in_python(cluster: Cluster) -> None:
     def keys(**query: object) -> list[bytes]:
         return [entry.key for entry in db.scan('b', **query)]
