@@ -250,7 +250,7 @@ void hint_at_declaration(const struct tool *tool, const struct shoal_reply *refu
     if (*text != ')') /* The message was cut off. */
         return;
     words[0] = tool->arguments.positional[0]; /* The node replaces bytes that are not text. */
-    (void)fputs("shoal: for this query, that is: ", stderr);
+    (void)fputs("shoal: for this query, if no name is misspelt: ", stderr);
     tool_write_command(stderr, &tool->arguments, "index", words, count);
     (void)fputc('\n', stderr);
 }

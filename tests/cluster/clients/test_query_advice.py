@@ -179,6 +179,7 @@ def test_the_advice_of_a_refusal_leads_to_the_documents(cluster: Cluster) -> Non
     for mistake, words, corrected, keys in [
             (where(regoin='Oceania'), 'has (region), (area); did you mean region?',
              where(region='Oceania'), 'fiji'),
+            ('--order-by Area', 'if no name is misspelt: shoal index b Area', '--order-by area', 'fiji peru'),
             ('--order-by=-area', 'add the option reverse\n', '--order-by area --reverse', 'peru fiji'),
             ("--order-by 'area DESC'", 'add the option reverse\n', '--order-by area --reverse', 'peru fiji'),
             (where(tags='andes'), 'write [] behind', '''--where '{"tags[]": "andes"}' ''', 'peru'),
