@@ -89,6 +89,9 @@ static void explain_absence(const struct evidence *evidence, const struct condit
 
 static const char *remedy_for(const struct condition *condition, enum field_type stored)
 {
+    if (stored == FIELD_ARRAY && condition->kind != EQUALITY)
+        return "a query cannot be ordered by an array, so store the value that you need in a field "
+               "of its own";
     if (stored == FIELD_ARRAY)
         return "drop each index that has this field, and declare it again with [] behind the field";
     if (stored == FIELD_OTHER)

@@ -91,6 +91,7 @@ def test_an_empty_result_names_its_cause(cluster: Cluster, mistakes: list[tuple[
 def test_an_array_without_its_mark(cluster: Cluster) -> None:
     node = start(cluster)
     expect_hint(node, where(tags='island'), 'drop each index that has this field, and declare it again')
+    expect_hint(node, '--order-by tags --starts-with is', 'cannot be ordered by an array')
     assert 'drop its indexes, and declare them again with its mark' in run(node, 'index b').stdout
     assert 'first drop the index on (tags)' in run(node, "index b 'tags[]'").stderr
     assert run(node, 'index b tags --drop').returncode == run(node, "index b 'tags[]'").returncode == 0
