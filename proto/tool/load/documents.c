@@ -403,8 +403,21 @@ static void advise_escapes(const struct documents *documents)
     }
 }
 
+/* A German table writes twelve thousand as 12.000, and may have no fraction that shows it. */
+static void warn_of_doubtful_points(const struct documents *documents)
+{
+    if (!documents->doubtful_line[MARK_POINT] || documents->sure_line[MARK_POINT])
+        return;
+    (void)fprintf(stderr,
+                  "shoal: warning: numbers like 1.234 were read with a decimal point, the first at "
+                  "line %" PRIu64
+                  "; if their points separate thousands, remove those and load the file again\n",
+                  documents->doubtful_line[MARK_POINT]);
+}
+
 void documents_print_advice(const struct documents *documents, size_t key_column)
 {
+    warn_of_doubtful_points(documents);
     advise_numbers(documents, key_column);
     advise_escapes(documents);
 }

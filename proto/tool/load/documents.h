@@ -46,5 +46,6 @@ enum document_result documents_convert(struct documents *documents, const struct
                                        uint64_t line, struct buffer *json);
 
 /* Tells on standard error of columns that a query may miss, because they hold numbers as strings
- * or have a special character in their name. `key_column` counts from 1. */
+ * or have a special character in their name, and of numbers that may be misread. `key_column`
+ * counts from 1. */
 void documents_print_advice(const struct documents *documents, size_t key_column);

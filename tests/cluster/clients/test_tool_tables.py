@@ -117,6 +117,13 @@ def test_a_decimal_comma_is_read_only_without_doubt(tables):
     assert not tables.values()
 
 
+def test_a_point_that_may_separate_thousands_is_warned_of(tables):
+    stored, said = tables.numbers(['987', '126.329'])
+    assert stored == ['987', '126.329'] and 'read with a decimal point, the first at line 3' in said
+    for cells in ['126.329', '0.125'], ['1,234', '1,5'], ['987']:
+        assert 'warning' not in tables.numbers(cells)[1], cells
+
+
 def test_a_row_whose_cells_are_unclear_is_skipped(tables):
     for row, cause in [('b,1,5,', 'has 3 columns, but this row has 4'), ('(1 row)', 'but this row has 1'),
                        (r'b,1,"say \"hi\""', 'a quote is misplaced'), ('b,5",",x"', 'a quote is misplaced')]:
