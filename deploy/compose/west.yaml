@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Three nodes for a second region. Start them, and then add them to the cluster:
+# Three nodes for a second region. Add regions to COMPOSE_PROFILES in .env, and keep it there while they
+# are members. Then start them, and add them to the cluster:
 #
 #   docker compose up -d west1 west2 west3
 #   shoal region add west --copies 3 west1 west2 west3 --wait
-#
-# First add regions to COMPOSE_PROFILES in .env, and keep it there while they are members.
 x-west: &west {SHOAL_REGION: west, SHOAL_EXPECT: "", SHOAL_JOIN: "false"}
 
 services:
