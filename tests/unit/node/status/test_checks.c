@@ -120,9 +120,12 @@ static void test_a_region_in_one_zone_fails_quietly(void **state)
         const char *zones;
         enum check_outcome outcome;
     } cases[] = {
-        {"xyxy", CHECK_PASSED},         {"----", CHECK_PASSED}, {"xxyz", CHECK_FAILED_QUIETLY},
-        {"--xx", CHECK_FAILED_QUIETLY}, {"xxy-", CHECK_FAILED}, /* A quiet failure does not hide
-                                                                   advice about another region. */
+        {"xyxy", CHECK_PASSED},
+        {"----", CHECK_PASSED},
+        {"xxyz", CHECK_FAILED_QUIETLY},
+        {"--xx", CHECK_FAILED_QUIETLY},
+        /* A quiet failure does not hide advice about another region. */
+        {"xxy-", CHECK_FAILED},
         {"y-xx", CHECK_FAILED},
     };
     struct fixture *f = form_regions(state, 2, 2, set_region);
