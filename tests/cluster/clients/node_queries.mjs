@@ -60,6 +60,14 @@ const advised = { where: { tags: 'b' }, orderBy: 'created' };
 const { message } = await all(handle.scan(advised)).catch((error) => error);
 await new Function('db', `return db.${/declareIndex\(.*\)/.exec(message)[0]}`)(db);
 assert.deepEqual((await all(handle.scan(advised))).map(({ key }) => String(key)), ['t2', 't1']);
+await db.declareIndex('tickets', 'id');
+for (const [mistake, words, corrected, keys] of [
+  [{ where: { owner: null } }, /MISSING for a null/, { where: { owner: MISSING } }, 't2,t3'],
+  [{ where: { id: 2 ** 64 - 2 } }, /give a BigInt/, { where: { id: 2n ** 64n - 2n } }, 't2'],
+  [{ cursor: 't4' }, /goes on with 'after'/, { after: 't4' }, 't5']]) {
+  await assert.rejects(all(handle.scan(mistake)), words);
+  assert.equal((await all(handle.scan(corrected))).map(({ key }) => key).join(), keys);
+}
 for (const fields of [[], 'a..b', ['a', 'a']]) await assert.rejects(db.declareIndex('tickets', fields), BadRequest);
 for (const fields of [undefined, [['a']]]) await assert.rejects(db.declareIndex('tickets', fields), TypeError);
 await assert.rejects(db.declareGroups('tickets', '/'), { code: 'refused', bucket: 'tickets', mayApply: false });

@@ -92,11 +92,25 @@ def test_an_array_without_its_mark(cluster: Cluster) -> None:
     node = start(cluster)
     expect_hint(node, where(tags='island'), 'drop each index that has this field, and declare it again')
     expect_hint(node, '--order-by tags --starts-with is', 'cannot be ordered by an array')
+    node.call('put', 'b', 'cuba', '{"first_tag": "island"}')
+    assert found(node, '--order-by first_tag --starts-with is') == ['cuba']
     assert 'drop its indexes, and declare them again with its mark' in run(node, 'index b').stdout
     assert 'first drop the index on (tags)' in run(node, "index b 'tags[]'").stderr
     assert run(node, 'index b tags --drop').returncode == run(node, "index b 'tags[]'").returncode == 0
     assert found(node, where(tags='island')) == ['fiji']
     expect_hint(node, where(tags=1), 'holds strings')
+
+
+def test_values_are_found_once_they_are_stored_as_advised(cluster: Cluster) -> None:
+    node = start(cluster, "'tags[]'", 'capital')
+    node.call('put', 'b', 'long', json.dumps({'tags': list(range(1001))}))
+    assert found(node, where(tags=1000)) == found(node, where(capital='Lima')) == []
+    listed = run(node, 'index b').stdout
+    assert 'split such a value' in listed and 'whose fields hold no objects' in listed
+    assert 'store such ids as strings' in run(node, f'scan b {where(id=2 ** 64)}').stderr
+    node.call('put', 'b', 'advised', json.dumps({'tags': [1000], 'capital': 'Lima', 'id': str(2 ** 64)}))
+    for query in where(tags=1000), where(capital='Lima'), where(id=str(2 ** 64)):
+        assert found(node, query) == ['advised'], query
 
 
 def test_values_that_are_no_objects_or_of_the_other_kind(cluster: Cluster) -> None:
@@ -205,6 +219,13 @@ def test_the_advice_of_a_refusal_leads_to_the_documents(cluster: Cluster) -> Non
         assert found(node, corrected) == keys.split(), corrected
 
 
+def test_a_bracket_in_a_name_is_found_with_the_advised_backslash(cluster: Cluster) -> None:
+    node = start(cluster)
+    node.call('put', 'b', 'cuba', '{"coast[km]": 3735}')
+    assert r'write \ before a . [ ]' in run(node, "scan b --order-by 'coast[km]' --above 0").stderr
+    assert found(node, r"--order-by 'coast\[km\]' --above 0") == ['cuba']
+
+
 def test_the_advised_command_has_long_names_in_full(cluster: Cluster) -> None:
     node, longest = start(cluster), 'x' * 80
     node.call('put', 'customer_orders', 'k', json.dumps({'customer_id': 7, 'created_at': 1, longest: 2}))
@@ -224,6 +245,13 @@ def test_the_advised_call_works_in_python(cluster: Cluster) -> None:
                 keys(**query)
             eval('db.' + re.findall(r'declare_index\(.*\)', refusal.value.message)[0], {'db': db})
             assert keys(**query) == [b'peru']
+        with pytest.raises(TypeError, match='shoal.MISSING for a null'):
+            keys(where={'king': None})
+        db.declare_index('b', 'king')
+        assert sorted(keys(where={'king': library.MISSING})) == [b'fiji', b'peru']
+        with pytest.raises(library.BadRequest, match='goes on with `after`'):
+            keys(cursor='fiji')
+        assert keys(after='fiji') == [b'peru']
 
 
 def test_a_query_needs_a_majority_of_every_partition(cluster: Cluster) -> None:

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Secondary indexes and followed registers over HTTP. The harness checks each answer against the OpenAPI
 file."""
+import ast
 import json
 import re
 import urllib.parse
@@ -120,6 +121,16 @@ def test_indexes_are_declared_queried_and_dropped(cluster):
     check_queries(http, registers='true')
     check_cursors(http)
     check_refusals(http)
+
+
+def test_the_advised_declaration_leads_to_the_documents(cluster):
+    node, = cluster.start('a', n_max=1, partitions=16)
+    http = Gateway(cluster, [node]).start().http()
+    node.call('put', 'b', 'k', '{"tags": ["x"], "größe & co": 1}')
+    query = {'where': '{"tags[]": "x"}', 'order_by': 'größe & co', 'above': 0}
+    bucket, *fields = ast.literal_eval(scan(http, 400, **query)['message'].partition('declare_index')[2])
+    http(204, 'PUT', f'/v1/indexes/{bucket}?{urllib.parse.urlencode({"field": fields}, doseq=True)}')
+    assert keys(http, **query) == ['k']
 
 
 def test_a_token_limits_indexes_and_queries_stay_out_of_the_log(cluster):
