@@ -3,7 +3,8 @@
 
 #include <string.h>
 
-enum { WORD_SIZE_MAX = 64, MISSPELT_MAX = 3 };
+enum { WORD_SIZE_MAX = 80 }; /* the longest field of an index */
+enum { MISSPELT_MAX = 3 };
 /* A run of this many hex digits counts as a secret. Real secrets are longer, but a message may show
  * only the beginning of one. */
 enum { SECRET_DIGITS_MIN = 40 };

@@ -233,6 +233,12 @@ def test_the_advised_command_has_long_names_in_full(cluster: Cluster) -> None:
         assert found(node, query, 'customer_orders') == ['k']
 
 
+def test_the_longest_field_is_suggested_too(cluster: Cluster) -> None:
+    node, longest, mistake = start(cluster), 'x' * 79 + 'a', where(**{'x' * 79 + 'b': 1})
+    node.call('put', 'b', 'k', json.dumps({longest: 1}))
+    expect_hint(node, mistake, f'did you mean "{longest}"?')
+
+
 def test_the_advised_call_works_in_python(cluster: Cluster) -> None:
     def keys(**query: object) -> list[bytes]:
         return [entry.key for entry in db.scan('b', **query)]
