@@ -74,17 +74,25 @@ static bool is_vague(const struct remote_clock *clock, uint64_t now_us, uint64_t
     return error_ms_of(clock, now_us) > MIN(spare_us / 1000 + 1, (uint64_t)CLIENT_GRACE_US / 1000);
 }
 
-bool timing_postpones(struct client_turn *turn, struct pending *pending, struct link *link)
+static uint64_t spare_us_of(const struct client_turn *turn, const struct pending *pending)
 {
-    const uint64_t spare_us = (pending->deadline_us - turn->now_us) / 4;
+    return (pending->deadline_us - turn->now_us) / 4;
+}
 
-    if (!link->clock.known || pending->clock_waits == CLOCK_WAITS_MAX ||
-        !is_vague(&link->clock, turn->now_us, spare_us))
-        return false;
+void timing_await_ping(struct client_turn *turn, struct pending *pending, struct link *link)
+{
     timing_ask(turn, link);
     pending->clock_waits++;
     pending->link = link->id;
-    dispatch_pause(turn, pending, MIN(spare_us, (uint64_t)CLIENT_SILENCE_US));
+    dispatch_pause(turn, pending, MIN(spare_us_of(turn, pending), (uint64_t)CLIENT_SILENCE_US));
+}
+
+bool timing_postpones(struct client_turn *turn, struct pending *pending, struct link *link)
+{
+    if (!link->clock.known || pending->clock_waits == CLOCK_WAITS_MAX ||
+        !is_vague(&link->clock, turn->now_us, spare_us_of(turn, pending)))
+        return false;
+    timing_await_ping(turn, pending, link);
     return true;
 }
 
@@ -123,7 +131,7 @@ void timing_set_read_deadline(struct client_turn *turn, struct pending *pending,
         return;
     if (remote_clock_due(&link->clock, turn->now_us / 1000))
         timing_ask(turn, link);
-    if (is_vague(&link->clock, turn->now_us, (pending->deadline_us - turn->now_us) / 4))
+    if (is_vague(&link->clock, turn->now_us, spare_us_of(turn, pending)))
         return;
     set_deadline(pending, link);
 }

@@ -4,6 +4,7 @@
 #include "proto/client/lib/failure.h"
 #include "proto/client/lib/repeats.h"
 #include "proto/client/lib/reply.h"
+#include "proto/client/lib/timing.h"
 
 #include <inttypes.h>
 
@@ -20,14 +21,18 @@ static void pass_over_old_node(struct client_turn *turn, struct pending *pending
         dispatch_finish(turn, pending);
 }
 
-bool support_admits(struct client_turn *turn, struct pending *pending, const struct link *link)
+bool support_admits(struct client_turn *turn, struct pending *pending, struct link *link)
 {
     const uint64_t count = transactions_item_count(pending);
     const size_t size = pending->request.value.size;
     unsigned index = 0;
 
     (void)endpoints_link(&turn->client->endpoints, link->id, &index);
-    if (!link->takes_transactions) {
+    if (!link->takes_transactions && pending->clock_waits == 0) {
+        /* The node may have been upgraded since its `hello`. A blocking program would never learn
+         * that the link has ended, because it reads its sockets only while a request waits. */
+        timing_await_ping(turn, pending, link);
+    } else if (!link->takes_transactions) {
         pass_over_old_node(turn, pending, index);
     } else if (count > link->transaction_items_max) {
         failure_report(turn, pending, (int)index, rpc_error_text(RPC_TOO_LARGE),

@@ -7,7 +7,7 @@
 
 #include "proto/client/lib/dispatch.h"
 
-/* Returns whether the transaction may be sent on this link. If not, it has failed, or it looks for
- * another node. */
+/* Returns whether the transaction may be sent on this link. If not, it has failed, or it waits for
+ * this node's answer to a ping, or it looks for another node. */
 MUST_CHECK bool support_admits(struct client_turn *turn, struct pending *pending,
-                               const struct link *link);
+                               struct link *link);
