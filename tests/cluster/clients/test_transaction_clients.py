@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import pathlib
+import pickle
 import shutil
 import subprocess
 import threading
@@ -48,6 +49,9 @@ def check_ops(db, other, users):
     for retry in False, True:
         db.commit([op.add('b', 'n'), op.add('b', 'm')], request_id=request_id, retry=retry)
     assert values(db, 'n', 'm') == [b'2', b'1']
+    sent_on = pickle.loads(pickle.dumps(fails('Conflict', '', db.commit, [op.add(users, 'count', max=0)])))
+    assert (sent_on.index, sent_on.op.key, sent_on.version) == (0, b'count', after[1].version)
+    fails('Conflict', '', other.commit, [sent_on.op])
 
 
 def check_conflicts(db, other):

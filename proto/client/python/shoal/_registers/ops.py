@@ -25,6 +25,11 @@ class Op:
     _fields: Answer = field(repr=False)  # of the protocol's item
     _handle: Handle | None = field(repr=False)
 
+    def __reduce__(self) -> tuple[object, ...]:
+        """A `Conflict` is pickled with its op, for example by a pool of processes. The handle has done its
+        work by then. It holds the client's token, and a codec such as `json`, which cannot be pickled."""
+        return Op, (self.bucket, self.key, self._fields, None)
+
 
 def named(bucket: Data | Handle, key: Data) -> Op:
     """Returns an op without a change or a condition, which is what a snapshot sends."""
