@@ -61,7 +61,8 @@ func (c *Client) Snapshot(ctx context.Context, names []Name, opts ...Option) ([]
 //
 // Transact gives each named register its condition, so an op for one of them may have none. Ops for other
 // registers may have conditions. If one of those fails, or a bound does, Transact fails as [Client.Commit]
-// does, and [ConflictIndex] refers to the ops that plan has returned.
+// does, and [ConflictIndex] refers to the ops that plan has returned. But the named registers are tested first,
+// so a failed bound of one of them is reported even if an earlier op would fail too.
 //
 // If plan returns no ops, Transact succeeds and changes nothing. An error of plan ends the call, and is
 // returned as it is; no round has written anything then. plan never runs again after a commit that may

@@ -944,7 +944,8 @@ export class Client {
    * @param plan - Gets one value for each name, which is null if that register is absent, and returns an array of ops. It
    * may be async. **It may run several times,** and only its last result counts. To change nothing, return `[]` or throw.
    * The ops may name further registers, and only those may have a condition.
-   * @throws {@link Conflict} if the snapshot was still current, but a condition or bound of your ops does not hold.
+   * @throws {@link Conflict} if the snapshot was still current, but a condition or bound of your ops does not hold. The
+   * ops for the registers in `names` are tested first.
    * @throws {@link Timeout} if the time is over, perhaps because other clients kept changing the registers.
    * @throws {@link ShoalError} as for `commit`. With `mayApply`, the last ops may have been applied.
    * @example
