@@ -191,6 +191,11 @@ const struct scenario scenarios_transactions[] = {
      SCRIPT("A hold decide y; A begin_commit 200 add x, add y; B locked x; A single put y;"
             "B C hold_replies A; A release decide y; wait 30; A hang_writes_ms 3000;"
             "A begin_single put z; wait 10; let_go; is_in_doubt 0; wait 4000;")},
+    /* A has proposed the lock when it loses its vote, so another owner must take the step. */
+    {"transactions_step_changes_its_proposer",
+     SCRIPT("A commit put x, put y; wait 50; A hold_accepts B C; A hold_repair B C;"
+            "A begin_commit add x, add y; wait 30; B hold_joins A; B single put x; A damage;"
+            "A let_go B C; succeeds 0; let_go;")},
     {"transactions_slow_guest", SCRIPT(HALF_APPLIED "wait 8000; A release unlock x;")},
     {"transactions_intent_outlasts_purges", SCRIPT(HALF_APPLIED "wait 15000; A release unlock x;")},
     {"transactions_home_does_not_answer",
