@@ -28,6 +28,7 @@ static struct {
         uint64_t failed_until_us; /* until then, a failed get explains why it is unsettled */
         uint64_t least_version;   /* what clients had seen before the listing */
         unsigned valueless;       /* by bit: the machines that had no lasting value at some time */
+        bool was_locked;          /* an owner had a pending change at some time */
         unsigned value_count;
         struct history_value values[VALUES_KEPT];
     } keys[REGISTER_KEYS];
@@ -142,7 +143,10 @@ void register_settling_note_copy(unsigned key, unsigned machine, const struct re
         settled->valueless |= 1U << machine;
     if (view->has_value)
         note_value(settled, view->value);
-    if (intent_decode(view->intent, &intent) && intent.action == REGISTER_PUT)
+    if (!intent_decode(view->intent, &intent))
+        return;
+    settled->was_locked |= register_action_writes(intent.action);
+    if (intent.action == REGISTER_PUT)
         note_value(settled, intent.value);
 }
 
@@ -154,6 +158,7 @@ void register_settling_begin(void)
 
         seen.keys[key].least_version = held->shown_rank / 2;
         seen.keys[key].valueless = seen.keys[key].value_count = 0;
+        seen.keys[key].was_locked = false;
         for (unsigned i = 0; i < DRIVER_NODES; i++) {
             if (held->copies[i].part)
                 register_settling_note_copy(key, i, &held->copies[i].view);
@@ -161,12 +166,13 @@ void register_settling_begin(void)
     }
 }
 
-/* After a change of members, the register may have got the owners of one whose get has failed. */
+/* After a change of members, the register may have got the owners of one whose get has failed.
+ * Registers with a pending change share one note of failed gets, whoever owns them. */
 static bool has_cause(unsigned key)
 {
     return seen.keys[key].failed_until_us >= seen.begun_us ||
            (seen.failed_until_us >= seen.begun_us &&
-            seen.failed_epoch != watched->membership.epoch->number);
+            (seen.failed_epoch != watched->membership.epoch->number || seen.keys[key].was_locked));
 }
 
 /* Whether a majority of the owners in some region have had no value. A node may still be in an
