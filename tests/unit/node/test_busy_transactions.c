@@ -87,12 +87,18 @@ static void test_a_single_write_goes_between_the_commits_of_a_home(void **state)
     assert_a_put_goes_between(formed(state, NULL), 100);
 }
 
+static void test_more_commits_than_a_cohort_holds_block_nobody(void **state)
+{
+    assert_a_put_goes_between(formed(state, NULL), 600);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_single_write_goes_between_the_commits_of_a_home),
+        TEST(test_more_commits_than_a_cohort_holds_block_nobody),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
