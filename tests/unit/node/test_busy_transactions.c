@@ -92,6 +92,20 @@ static void test_more_commits_than_a_cohort_holds_block_nobody(void **state)
     assert_a_put_goes_between(formed(state, NULL), 600);
 }
 
+static void test_waiting_steps_take_no_room_from_forwarded_requests(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+
+    (void)commit_at_one_home(f, 300);
+    node_rig_run(&f->rig, 400);
+    for (unsigned i = 0; i < 3; i++) {
+        const struct window *window = &node_of(f, i)->requests.peers_window;
+
+        assert_int_equal(window->used[TRACK_MAIN], 0);
+        assert_int_equal(window->latency_us, 0);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -99,6 +113,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_a_single_write_goes_between_the_commits_of_a_home),
         TEST(test_more_commits_than_a_cohort_holds_block_nobody),
+        TEST(test_waiting_steps_take_no_room_from_forwarded_requests),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
