@@ -269,7 +269,7 @@ void transactions_begin(struct requests *requests, struct client *client,
         request_refuse_item(requests, client->id, decoded, &why, faulty);
     } else if (token_allows(requests, client, txn)) {
         txn->client = client->id;
-        txn->charged = txn->held;
+        txn->charged = txn->held + (txn->reads ? client->expected[false] : 0);
         client_charge(requests->clients, client, txn->charged);
         set_deadline(requests->env, txn, event->waited_ms);
         transaction_admit(requests, txn);

@@ -41,8 +41,11 @@ static void send_answer(struct requests *requests, struct transaction *txn, enum
     clients_give(requests->clients, txn->client, &requests->answer, (struct after){0});
     txn->client = 0;
     transaction_leave_window(requests, txn, error == RPC_OK || error == RPC_CONFLICT);
-    if (client)
-        client_discharge(requests->clients, client, txn->charged);
+    if (!client)
+        return;
+    if (txn->reads) /* so that a connection has only a few large snapshots under way */
+        client_measure(client, false, txn->shown_bytes, error == RPC_OK);
+    client_discharge(requests->clients, client, txn->charged);
 }
 
 static void pack_result(const struct transaction *txn, const struct transaction_item *item,

@@ -51,8 +51,7 @@ static void fail_step(struct requests *requests, struct transaction *txn,
 
     (void)rpc_refuse(&why, error, "%s", message);
     take_failure(requests, txn, item, &why,
-                 RPC_RETRY_AFTER(admission_retry_after_ms(error),
-                                 error == RPC_UNKNOWN || error == RPC_TOO_LARGE));
+                 RPC_RETRY_AFTER(admission_retry_after_ms(error), error == RPC_UNKNOWN));
 }
 
 /* Passes on the error of a step, with the details that clients act on. */
@@ -157,14 +156,39 @@ static void take_decision(struct requests *requests, struct transaction *txn,
     }
 }
 
-/* Returns false if the snapshot would become too large. */
+/* Admission cannot know how large a snapshot is. So a large one gives way as soon as the other
+ * requests of its loop take more than transactions may. */
+static int check_size(const struct env *env, const struct transaction *txn, uint64_t total,
+                      struct rpc_refusal *why)
+{
+    const uint64_t others = env->request_bytes - txn->held - txn->shown_bytes;
+
+    static_assert(RPC_SNAPSHOT_BYTES_MAX == 16 << 20, "the message names the limit");
+    if (total > RPC_SNAPSHOT_BYTES_MAX + (uint64_t)txn->count * REGISTER_DESCRIPTION_BYTES) {
+        return rpc_refuse(why, RPC_TOO_LARGE,
+                          "the values of a snapshot may have 16 MiB in all; read fewer registers");
+    }
+    if (total > REQUEST_MODEST_BYTES &&
+        others > inflight_share(&env->config, INFLIGHT_TRANSACTIONS)) {
+        return rpc_refuse(why, RPC_OVERLOADED,
+                          "this node has too much under way for the values of this snapshot; try "
+                          "again later or use another");
+    }
+    return 0;
+}
+
+/* Returns false after failing the snapshot. */
 static bool keep_value(struct requests *requests, struct transaction *txn,
                        struct transaction_item *item, struct bytes shown)
 {
     const uint64_t total = txn->shown_bytes - item->shown.size + shown.size;
+    struct rpc_refusal why;
 
-    if (total > RPC_SNAPSHOT_BYTES_MAX + (uint64_t)txn->count * REGISTER_DESCRIPTION_BYTES)
+    if (check_size(requests->env, txn, total, &why) != 0) {
+        take_failure(requests, txn, item, &why,
+                     RPC_RETRY_AFTER(admission_retry_after_ms(why.error), true));
         return false;
+    }
     requests->env->request_bytes = requests->env->request_bytes - txn->shown_bytes + total;
     txn->shown_bytes = total;
     buffer_clear(&item->shown);
@@ -191,15 +215,12 @@ static void take_result(struct requests *requests, struct transaction *txn,
     }
     item->version = outcome.version;
     item->stored_version = outcome.stored_version;
-    if (txn->reads && txn->client && !keep_value(requests, txn, item, shown)) {
-        static_assert(RPC_SNAPSHOT_BYTES_MAX == 16 << 20, "the message names the limit");
-        fail_step(requests, txn, item, RPC_TOO_LARGE,
-                  "the values of a snapshot may have 16 MiB in all; read fewer registers");
-    } else if (item->step == STEP_LOCK) {
+    if (txn->reads && txn->client && !keep_value(requests, txn, item, shown))
+        return;
+    if (item->step == STEP_LOCK)
         take_lock(requests, txn, item, outcome);
-    } else if (item->step == STEP_DECIDE || item->step == STEP_CONFIRM) {
+    else if (item->step == STEP_DECIDE || item->step == STEP_CONFIRM)
         take_decision(requests, txn, outcome);
-    }
 }
 
 void transactions_reply(struct requests *requests, const struct call_for *call,

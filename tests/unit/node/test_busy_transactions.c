@@ -6,6 +6,8 @@
 
 #include <stdio.h>
 
+enum { LARGE = 256 << 10, INFLIGHT_MAX = 8 << 20 };
+
 static struct fixture *formed(void **state, void (*configure)(struct node_config *config))
 {
     struct fixture *f = *state;
@@ -106,6 +108,70 @@ static void test_waiting_steps_take_no_room_from_forwarded_requests(void **state
     }
 }
 
+static void put_large(struct fixture *f, const char *key)
+{
+    static const uint8_t large[LARGE];
+    const uint32_t put = node_rig_put_register(&f->rig, 0, key, bytes_of(large, LARGE));
+
+    node_rig_run(&f->rig, 20);
+    assert_string_equal(code(f, put), "");
+}
+
+static uint32_t snapshots(struct fixture *f, const char *keys, unsigned count)
+{
+    const uint32_t first = transact(f, 0, RPC_REGISTER_SNAPSHOT, keys);
+
+    for (unsigned i = 1; i < count; i++)
+        (void)transact(f, 0, RPC_REGISTER_SNAPSHOT, keys);
+    return first;
+}
+
+static uint64_t read_rounds(struct fixture *f)
+{
+    uint64_t rounds = 0;
+
+    for (unsigned i = 0; i < 3; i++)
+        rounds += node_of(f, i)->env.counters.register_rounds[0];
+    return rounds;
+}
+
+static void limit_memory(struct node_config *config)
+{
+    config->inflight_bytes_max = INFLIGHT_MAX;
+}
+
+static void test_snapshots_of_a_large_value_are_paced_like_gets(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    uint64_t before;
+    uint32_t first;
+
+    put_large(f, "k");
+    before = read_rounds(f);
+    first = snapshots(f, "k", 49);
+    assert_true(f->rig.machines[0].client_paused);
+    node_rig_run(&f->rig, 100);
+    assert_int_equal(count_with(f, first, 49, ""), 49);
+    assert_int_equal(read_rounds(f) - before, 1 + 3); /* the first, and then 16 in each cohort */
+    assert_false(f->rig.machines[0].client_paused);
+}
+
+static void test_the_values_of_snapshots_leave_memory_for_other_requests(void **state)
+{
+    struct fixture *f = formed(state, limit_memory);
+    uint32_t first;
+
+    for (char key[] = "a"; key[0] <= 'd'; key[0]++)
+        put_large(f, key);
+    first = snapshots(f, "a b c d", 16);
+    for (unsigned ms = 0; ms < 100; ms++) {
+        node_rig_run(&f->rig, 1);
+        assert_true(node_of(f, 0)->env.request_bytes < INFLIGHT_MAX);
+    }
+    assert_in_range(count_with(f, first, 16, "overloaded"), 1, 15);
+    assert_int_equal(count_with(f, first, 16, "overloaded") + count_with(f, first, 16, ""), 16);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -114,6 +180,8 @@ int main(void)
         TEST(test_a_single_write_goes_between_the_commits_of_a_home),
         TEST(test_more_commits_than_a_cohort_holds_block_nobody),
         TEST(test_waiting_steps_take_no_room_from_forwarded_requests),
+        TEST(test_snapshots_of_a_large_value_are_paced_like_gets),
+        TEST(test_the_values_of_snapshots_leave_memory_for_other_requests),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
