@@ -218,13 +218,23 @@ static bool token_allows(struct requests *requests, struct client *client,
     return true;
 }
 
-/* The steps need memory too, so transactions may take only a part. A single one is admitted anyway,
- * because waiting would not make more room. */
-static int check_memory(const struct env *env, size_t size, struct rpc_refusal *why)
+/* The memory that a transaction will need once its steps have begun. Each step is a request here,
+ * and another at its proposer. The other nodes' transactions send about as many to this one. */
+static uint64_t claim_of(unsigned count, size_t size)
 {
-    const uint64_t share = inflight_share(&env->config, INFLIGHT_TRANSACTIONS);
+    return size + 2 * (size + count * sizeof(struct request));
+}
 
-    if (env->request_bytes == 0 || env->request_bytes + size <= share)
+/* Transactions may take only a part of the memory, so that single requests keep the rest. A single
+ * one is admitted anyway, because waiting would not make more room. */
+static int check_memory(const struct requests *requests, unsigned count, size_t size,
+                        struct rpc_refusal *why)
+{
+    const uint64_t share = inflight_share(&requests->env->config, INFLIGHT_TRANSACTIONS);
+    const uint64_t used = requests->env->request_bytes, claimed = requests->transactions.claimed;
+
+    if ((used == 0 || used + size <= share) &&
+        (claimed == 0 || claimed + claim_of(count, size) <= share))
         return 0;
     return rpc_refuse(why, RPC_OVERLOADED,
                       "this node has too much under way (a transaction begins only while a loop's "
@@ -256,7 +266,7 @@ void transactions_begin(struct requests *requests, struct client *client,
     struct transaction *txn;
     unsigned faulty = 0;
 
-    if (count == 0 || check_memory(requests->env, items.rest.size, &why) != 0) {
+    if (count == 0 || check_memory(requests, count, items.rest.size, &why) != 0) {
         requests_refuse(requests, client->id, decoded, why.error, why.message);
         return;
     }
@@ -269,7 +279,9 @@ void transactions_begin(struct requests *requests, struct client *client,
         request_refuse_item(requests, client->id, decoded, &why, faulty);
     } else if (token_allows(requests, client, txn)) {
         txn->client = client->id;
-        txn->charged = txn->held + (txn->reads ? client->expected[false] : 0);
+        txn->claim = claim_of(count, txn->block.size);
+        requests->transactions.claimed += txn->claim;
+        txn->charged = txn->claim + (txn->reads ? client->expected[false] : 0);
         client_charge(requests->clients, client, txn->charged);
         set_deadline(requests->env, txn, event->waited_ms);
         transaction_admit(requests, txn);

@@ -172,6 +172,29 @@ static void test_the_values_of_snapshots_leave_memory_for_other_requests(void **
     assert_int_equal(count_with(f, first, 16, "overloaded") + count_with(f, first, 16, ""), 16);
 }
 
+static void test_the_steps_of_a_burst_leave_memory_for_other_requests(void **state)
+{
+    struct fixture *f = formed(state, limit_memory);
+    char keys[4 * 100 + 1];
+
+    for (size_t i = 0; i < 100; i++)
+        (void)snprintf(keys + 4 * i, sizeof(keys) - 4 * i, "k%02zu ", i);
+    keys[sizeof(keys) - 2] = 0;
+    for (unsigned i = 0; i < 3; i++)
+        f->rig.machines[i].frozen = true;
+    for (unsigned i = 0; i < 150; i++)
+        (void)transact(f, i % 3, RPC_REGISTER_COMMIT, keys);
+    for (unsigned i = 0; i < 3; i++)
+        f->rig.machines[i].frozen = false;
+    node_rig_release(&f->rig);
+    node_rig_run(&f->rig, 5);
+    for (unsigned i = 0; i < 3; i++)
+        assert_in_range(node_of(f, i)->env.request_bytes, 1, INFLIGHT_MAX * 3 / 4);
+    node_rig_run(&f->rig, 6000);
+    for (unsigned i = 0; i < 3; i++)
+        assert_int_equal(node_of(f, i)->requests.transactions.claimed, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -182,6 +205,7 @@ int main(void)
         TEST(test_waiting_steps_take_no_room_from_forwarded_requests),
         TEST(test_snapshots_of_a_large_value_are_paced_like_gets),
         TEST(test_the_values_of_snapshots_leave_memory_for_other_requests),
+        TEST(test_the_steps_of_a_burst_leave_memory_for_other_requests),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
