@@ -247,6 +247,8 @@ bool rpc_step_result_read(struct bytes result, struct register_outcome *ret_outc
     ret_outcome->verdict = (enum register_verdict)verdict;
     ret_outcome->committed = flags & RESULT_COMMITTED;
     ret_outcome->repeated = flags & RESULT_REPEATED;
+    if (ret_outcome->committed && verdict != REGISTER_DONE)
+        return false;
     *ret_shown = reader.rest;
     return packed_next(&reader, &head) && head.type == PACKED_MAP;
 }

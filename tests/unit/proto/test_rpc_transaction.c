@@ -100,12 +100,31 @@ static void test_the_limits_are_exact(void **state)
     assert_int_equal(open_items(0, 0), RPC_BAD_REQUEST);
 }
 
+static bool is_valid_result(struct register_outcome outcome)
+{
+    CLEANUP(buffer_fini) struct buffer result = {0};
+    struct bytes shown;
+
+    rpc_step_result_pack(&outcome, bytes_of(NULL, 0), &result);
+    return rpc_step_result_read(buffer_bytes(&result), &outcome, &shown);
+}
+
+static void test_a_step_cannot_both_commit_and_fail(void **state)
+{
+    (void)state;
+    assert_true(is_valid_result((struct register_outcome){.committed = true}));
+    assert_true(is_valid_result((struct register_outcome){.verdict = REGISTER_AGAIN}));
+    assert_false(
+        is_valid_result((struct register_outcome){.verdict = REGISTER_AGAIN, .committed = true}));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_an_item_becomes_the_request_of_a_single_write),
         cmocka_unit_test(test_no_mistake_drops_a_condition_or_a_change),
         cmocka_unit_test(test_the_limits_are_exact),
+        cmocka_unit_test(test_a_step_cannot_both_commit_and_fail),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
