@@ -21,7 +21,6 @@ static void take_failure(struct requests *requests, struct transaction *txn,
                          struct transaction_item *item, const struct rpc_refusal *of_step,
                          struct rpc_details details)
 {
-    const bool is_lost_read = txn->reads && of_step->error == RPC_UNKNOWN;
     struct rpc_refusal why;
 
     txn->failed = true;
@@ -37,8 +36,12 @@ static void take_failure(struct requests *requests, struct transaction *txn,
         txn->in_doubt = true;
     else
         txn->aborted = true;
-    (void)rpc_refuse(&why, is_lost_read ? RPC_TIMEOUT : of_step->error, "item %u: %s", item->index,
-                     of_step->message);
+    if (of_step->error == RPC_UNKNOWN && !txn->in_doubt) { /* only the step may have been done */
+        (void)rpc_refuse(&why, RPC_TIMEOUT, "item %u: its owner did not answer in time",
+                         item->index);
+    } else {
+        (void)rpc_refuse(&why, of_step->error, "item %u: %s", item->index, of_step->message);
+    }
     text_make_readable(why.message, strlen(why.message)); /* a name may be cut off */
     details.item = item->index + 1;
     transaction_fail(requests, txn, &why, details);

@@ -195,6 +195,23 @@ static void test_the_steps_of_a_burst_leave_memory_for_other_requests(void **sta
         assert_int_equal(node_of(f, i)->requests.transactions.claimed, 0);
 }
 
+static void test_a_commit_that_cannot_apply_does_not_end_as_unknown(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    char keys[] = "a k";
+
+    f->options.set |= RPC_OPTION_TIMEOUT_MS;
+    f->options.timeout_ms = 50;
+    f->rig.machines[1].frozen = f->rig.machines[2].frozen = true;
+    for (; keys[0] < 'g'; keys[0]++) {
+        const uint32_t commit = transact(f, 0, RPC_REGISTER_COMMIT, keys);
+
+        node_rig_run(&f->rig, 60);
+        assert_string_equal(code(f, commit), "timeout");
+        assert_int_equal(node_rig_number(&f->rig, commit, "may_apply", NULL), 0);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -206,6 +223,7 @@ int main(void)
         TEST(test_snapshots_of_a_large_value_are_paced_like_gets),
         TEST(test_the_values_of_snapshots_leave_memory_for_other_requests),
         TEST(test_the_steps_of_a_burst_leave_memory_for_other_requests),
+        TEST(test_a_commit_that_cannot_apply_does_not_end_as_unknown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
