@@ -212,9 +212,11 @@ static void draw_request(struct sim_cluster *cluster, unsigned client, unsigned 
     timeout_ms = one_of(&cluster->registers.prng, 200, 500, 2000);
     ret_order->timeout_ms = MIN(timeout_ms, cluster->workload.style.timeout_ms_max);
     ret_order->timeout_ms = MAX(ret_order->timeout_ms, cluster->workload.regions.timeout_ms_min);
-    /* Regions that compete for the same registers take turns of seconds, but none may starve. */
-    if (cluster->options.transactions && cluster->regions.founded > 0)
-        ret_order->timeout_ms *= cluster->workload.faultless ? 4 : 2;
+    /* Transactions wait for each other, and between regions for seconds, but none may starve. */
+    if (cluster->options.transactions && cluster->workload.faultless)
+        ret_order->timeout_ms *= 4;
+    else if (cluster->options.transactions && cluster->regions.founded > 0)
+        ret_order->timeout_ms *= 2;
     if (method != RPC_REGISTER_GET)
         draw_write(cluster, ret_order);
 }
