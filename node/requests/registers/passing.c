@@ -45,6 +45,7 @@ static enum request_next pass_on(struct requests *requests, struct request *requ
         return request_refuse(requests, request, MESSAGE_STALE);
     requests->env->counters.transaction_passed++;
     forwarding->away = true;
+    forwarding->passed_us = requests->env->now_us;
     forwarding->own_region = (uint8_t)request->preflist.region;
     forwarding->own_tried = forwarding->tried;
     forwarding->tried = 0;
@@ -54,7 +55,8 @@ static enum request_next pass_on(struct requests *requests, struct request *requ
 }
 
 /* Each passed request takes its own copy of a value across the link, outside the link's windows
- * (paths.h). So large ones are rationed. The others wait here, where one round serves them all. */
+ * (paths.h). So large ones are rationed. The others wait here, for a round of this region or for
+ * passing_share_answer. */
 static bool take_ration(struct requests *requests, const struct proposer *proposer,
                         const struct request *request, const struct register_view *view)
 {
@@ -96,6 +98,40 @@ bool passing_takes_cohort(struct requests *requests, struct proposer *proposer,
         request_advance(requests, request, pass_on(requests, request, (unsigned)region));
     }
     return TAILQ_EMPTY(&proposer->cohort);
+}
+
+static struct request *first_get_before(const struct request_queue *queue, uint64_t before_us)
+{
+    struct request *request = TAILQ_FIRST(queue);
+
+    while (request && (request->writes || request->begun_us >= before_us))
+        request = TAILQ_NEXT(request, proposing.in_queue);
+    return request;
+}
+
+/* A busy register is locked in every turn, so the gets beyond the ration would time out. A get that
+ * came after the passing must go on waiting, because it may have to show a later write. The last
+ * request to leave may free the proposer, so that is looked up again each time. */
+void passing_share_answer(struct requests *requests, const struct request *passed,
+                          struct bytes answer)
+{
+    const uint64_t passed_us = passed->forwarding.passed_us;
+    const struct proposer *proposer;
+    struct rpc_response response;
+    struct request *get;
+
+    if (passed->writes || rpc_response_decode(answer, &response) != 0 || response.failed)
+        return;
+    while ((proposer = proposers_find(requests, passed->bucket, passed->key)) &&
+           ((get = first_get_before(&proposer->cohort, passed_us)) ||
+            (get = first_get_before(&proposer->waiting, passed_us)))) {
+        if (!request_outgrows_answers(requests, get, answer.size) ||
+            !request_queue_again(requests, get, answer.size)) {
+            pack_raw(answer_begin(requests, get), response.result);
+            request_answer(requests, get, &requests->answer);
+        }
+        request_advance(requests, get, REQUEST_ENDS);
+    }
 }
 
 /* MESSAGE_STALE only says that the intent there is of another region by now. */

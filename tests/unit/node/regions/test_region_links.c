@@ -434,6 +434,54 @@ static void test_few_large_values_are_passed_to_the_region_of_an_intent(void **s
     assert_in_range(passed_of(f, 30, 50000), 1, 5);
 }
 
+/* Keeps the register "k" of 50 kB locked by the first region, with a queue of commits. */
+static void keep_locked(struct fixture *f)
+{
+    static const uint8_t value[50000];
+    CLEANUP(buffer_fini) struct buffer items = {0};
+
+    (void)node_rig_put_register(&f->rig, 0, "k", bytes_of(value, sizeof(value)));
+    node_rig_run(&f->rig, 3000);
+    pack_array(&items, 2);
+    for (unsigned i = 0; i < 2; i++) {
+        pack_map(&items, 3);
+        pack_entry_str(&items, "bucket", "b");
+        pack_entry_str(&items, "key", i == 0 ? "k" : "z");
+        pack_entry_bin(&items, "put", bytes_of(value, i == 0 ? sizeof(value) : 1));
+    }
+    for (unsigned i = 0; i < 15; i++) {
+        (void)node_rig_batch(&f->rig, 0, RPC_REGISTER_COMMIT, buffer_bytes(&items), NULL);
+        node_rig_run(&f->rig, f->rig.delay_ms);
+    }
+}
+
+static void test_a_passed_get_also_answers_those_that_waited_before_it_left(void **state)
+{
+    enum { GETS = 100 };
+    struct fixture *f = *state;
+    uint32_t first, late;
+
+    copies = 1;
+    node_rig_init(&f->rig, 3, 1);
+    f->rig.configure = set_region;
+    f->rig.group_size = 1;
+    f->rig.delay_ms = 50; /* from the start, because the ration depends on the round trip */
+    node_rig_form(&f->rig);
+    node_rig_run(&f->rig, 5000);
+    keep_locked(f);
+    first = node_rig_ask(&f->rig, 1, RPC_REGISTER_GET, NULL);
+    for (unsigned i = 1; i < GETS; i++)
+        (void)node_rig_ask(&f->rig, 1, RPC_REGISTER_GET, NULL);
+    do {
+        late = node_rig_ask(&f->rig, 1, RPC_REGISTER_GET, NULL);
+        node_rig_run(&f->rig, 10);
+    } while (f->rig.answers[first].count == 0);
+    assert_int_equal(f->rig.answers[late].count, 0);
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(count_code(f, first, late + 1 - first, ""), late + 1 - first);
+    assert_in_range(node_of(f, 1)->env.counters.transaction_passed, 1, 15);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -451,6 +499,7 @@ int main(void)
         TEST(test_a_slow_link_within_a_region_gets_only_what_it_carries),
         TEST(test_registers_leave_an_owner_whose_link_has_a_long_queue),
         TEST(test_few_large_values_are_passed_to_the_region_of_an_intent),
+        TEST(test_a_passed_get_also_answers_those_that_waited_before_it_left),
     };
 
     if (hash_start() < 0)
