@@ -7,10 +7,10 @@
 #include "proto/model/register_state.h"
 #include "proto/wire/rpc.h"
 
-/* `hello` tells these limits, and a later release may raise them. */
 /* Marks the error of a listing's or follower's get that has waited for an intent in vain. */
 #define LOCKED_DETAIL "locked"
 
+/* `hello` tells these limits, and a later release may raise them. */
 enum {
     RPC_TRANSACTION_ITEMS_MAX = 100,
     RPC_TRANSACTION_BYTES_MAX = 4 << 20, /* of the packed array */
