@@ -222,7 +222,7 @@ def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster
 
     start_unpacked([last])
     known = ['registers', 'types', 'regions', 'cancel_removal', 'key_ttl', 'receipts', 'give_up', 'groups',
-             'follow', 'indexes']
+             'follow', 'indexes', 'transactions']
     wait_until('all have the feature', lambda: all(features(n) == known for n in nodes))
     assert 'features' not in (first.data / 'store/FORMAT').read_text()
     wait_voting(nodes)
