@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Many transactions at once leave room for each other, and for single requests. */
+#include "proto/model/transaction_step.h"
 #include "proto/msgpack/write.h"
 #include "tests/unit/node/machine_fixture.h"
 
@@ -106,6 +107,39 @@ static void test_waiting_steps_take_no_room_from_forwarded_requests(void **state
         assert_int_equal(window->used[TRACK_MAIN], 0);
         assert_int_equal(window->latency_us, 0);
     }
+}
+
+/* The first commit locks "a" and needs "b". The second locks "b" and needs "a". */
+static void assert_no_deadlock(struct fixture *f, unsigned apart_ms)
+{
+    const uint32_t first = transact(f, 0, RPC_REGISTER_COMMIT, "a b");
+
+    node_rig_run(&f->rig, apart_ms);
+    (void)transact(f, 0, RPC_REGISTER_COMMIT, "a b c");
+    node_rig_run(&f->rig, PATIENCE_MS_FIRST / 2);
+    assert_int_equal(count_with(f, first, 2, ""), 2);
+}
+
+static void test_an_older_commit_does_not_wait_for_a_younger_one(void **state)
+{
+    assert_no_deadlock(formed(state, NULL), 1);
+}
+
+static void test_commits_of_the_same_age_do_not_wait_for_each_other(void **state)
+{
+    assert_no_deadlock(formed(state, NULL), 0);
+}
+
+static void test_commits_of_the_same_age_seldom_abort_each_other(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    const uint32_t first = transact(f, 0, RPC_REGISTER_COMMIT, "a b");
+
+    for (unsigned i = 1; i < 64; i++)
+        (void)transact(f, 0, RPC_REGISTER_COMMIT, "a b");
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(count_with(f, first, 64, ""), 64);
+    assert_in_range(node_of(f, 0)->env.counters.transaction_attempts, 64, 68);
 }
 
 static void put_large(struct fixture *f, const char *key)
@@ -220,6 +254,9 @@ int main(void)
         TEST(test_a_single_write_goes_between_the_commits_of_a_home),
         TEST(test_more_commits_than_a_cohort_holds_block_nobody),
         TEST(test_waiting_steps_take_no_room_from_forwarded_requests),
+        TEST(test_an_older_commit_does_not_wait_for_a_younger_one),
+        TEST(test_commits_of_the_same_age_do_not_wait_for_each_other),
+        TEST(test_commits_of_the_same_age_seldom_abort_each_other),
         TEST(test_snapshots_of_a_large_value_are_paced_like_gets),
         TEST(test_the_values_of_snapshots_leave_memory_for_other_requests),
         TEST(test_the_steps_of_a_burst_leave_memory_for_other_requests),
