@@ -218,6 +218,12 @@ const struct scenario scenarios_transactions[] = {
 
     {"transactions_get_meets_intent",
      SCRIPT(HALF_APPLIED "B begin_single get x; wait 50; A release unlock x; succeeds 0;")},
+    /* A get waits 200 ms for the first attempt, and 400 ms for the second. */
+    {"transactions_patience",
+     SCRIPT(UNDECIDED("add x, add y") "B begin_single 100 get x; is_refused 1; B single get x;"
+                                      "A hold lock x; A release decide y; wait 50; A hold decide y;"
+                                      "A release lock x; B locked x; B begin_single 300 get x;"
+                                      "is_refused 1;" DECIDES)},
     {"transactions_snapshot_meets_intent",
      SCRIPT(HALF_APPLIED
             "B begin_snapshot get x, get y; wait 50; A release unlock x; succeeds 0;")},
@@ -278,6 +284,10 @@ const struct scenario scenarios_transactions[] = {
     {"transactions_snapshot_beside_delete",
      SCRIPT(HALF_READ "A hold peek x; B commit put x, put y; wait 30; A release peek y; wait 50;"
                       "B commit erase x, put y; wait 30; A release peek x; succeeds 0;")},
+    /* The delete makes an epoch begin. No purge can follow, because A still has a peek open. */
+    {"transactions_snapshot_locks_after_an_epoch",
+     SCRIPT("A single put z; A single erase z; A hold confirm y;" HALF_READ
+            "wait 1000; A release peek y; B locked x; A release confirm y; succeeds 0;")},
     {"transactions_snapshot_loses_its_lock",
      SCRIPT("A hold confirm y;" HALF_READ "B single put x; A release peek y; B locked x;"
             "B single put x; B single put y; A release confirm y; succeeds 0;")},
