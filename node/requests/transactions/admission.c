@@ -218,23 +218,22 @@ static bool token_allows(struct requests *requests, struct client *client,
     return true;
 }
 
-/* The memory that a transaction will need once its steps have begun. Each step is a request here,
- * and another at its proposer. The other nodes' transactions send about as many to this one. */
-static uint64_t claim_of(unsigned count, size_t size)
+/* What counts toward the connection's limit. Each step is a request here, and another at its
+ * proposer. */
+static uint64_t charge_of(const struct transaction *txn, const struct client *client)
 {
-    return size + 2 * (size + count * sizeof(struct request));
+    const uint64_t steps = txn->block.size + txn->count * sizeof(struct request);
+
+    return txn->block.size + 2 * steps + (txn->reads ? client->expected[false] : 0);
 }
 
-/* Transactions may take only a part of the memory, so that single requests keep the rest. A single
- * one is admitted anyway, because waiting would not make more room. */
-static int check_memory(const struct requests *requests, unsigned count, size_t size,
-                        struct rpc_refusal *why)
+/* The steps need memory too, so transactions may take only a part. A single one is admitted anyway,
+ * because waiting would not make more room. */
+static int check_memory(const struct env *env, size_t size, struct rpc_refusal *why)
 {
-    const uint64_t share = inflight_share(&requests->env->config, INFLIGHT_TRANSACTIONS);
-    const uint64_t used = requests->env->request_bytes, claimed = requests->transactions.claimed;
+    const uint64_t share = inflight_share(&env->config, INFLIGHT_TRANSACTIONS);
 
-    if ((used == 0 || used + size <= share) &&
-        (claimed == 0 || claimed + claim_of(count, size) <= share))
+    if (env->request_bytes == 0 || env->request_bytes + size <= share)
         return 0;
     return rpc_refuse(why, RPC_OVERLOADED,
                       "this node has too much under way (a transaction begins only while a loop's "
@@ -266,7 +265,7 @@ void transactions_begin(struct requests *requests, struct client *client,
     struct transaction *txn;
     unsigned faulty = 0;
 
-    if (count == 0 || check_memory(requests, count, items.rest.size, &why) != 0) {
+    if (count == 0 || check_memory(requests->env, items.rest.size, &why) != 0) {
         requests_refuse(requests, client->id, decoded, why.error, why.message);
         return;
     }
@@ -279,9 +278,7 @@ void transactions_begin(struct requests *requests, struct client *client,
         request_refuse_item(requests, client->id, decoded, &why, faulty);
     } else if (token_allows(requests, client, txn)) {
         txn->client = client->id;
-        txn->claim = claim_of(count, txn->block.size);
-        requests->transactions.claimed += txn->claim;
-        txn->charged = txn->claim + (txn->reads ? client->expected[false] : 0);
+        txn->charged = charge_of(txn, client);
         client_charge(requests->clients, client, txn->charged);
         set_deadline(requests->env, txn, event->waited_ms);
         transaction_admit(requests, txn);

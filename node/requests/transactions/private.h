@@ -73,7 +73,6 @@ struct transaction {
     bool in_doubt;       /* one of this node's attempts may have committed, or may still do so */
     bool excused;        /* if it fails, that is its client's fault (blame.h) */
     uint64_t begun_us, deadline_ms;
-    uint64_t claim;       /* the bytes that it has added to `transactions.claimed` */
     uint64_t charged;     /* the bytes that count toward the client's limit */
     uint64_t shown_bytes; /* of all items */
     struct ticket ticket;

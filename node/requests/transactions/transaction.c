@@ -33,7 +33,6 @@ void transaction_free(struct requests *requests, struct transaction *txn)
     TAILQ_REMOVE(&transactions->all, txn, in_all);
     assert(requests->env->request_bytes >= txn->held + txn->shown_bytes);
     requests->env->request_bytes -= txn->held + txn->shown_bytes;
-    transactions->claimed -= txn->claim;
     buffer_fini(&txn->block);
     mem_free(txn);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Many transactions at once leave room for each other, and for single requests. */
+#include "node/requests/request.h"
 #include "proto/model/transaction_step.h"
 #include "proto/msgpack/write.h"
 #include "tests/unit/node/machine_fixture.h"
@@ -206,27 +207,33 @@ static void test_the_values_of_snapshots_leave_memory_for_other_requests(void **
     assert_int_equal(count_with(f, first, 16, "overloaded") + count_with(f, first, 16, ""), 16);
 }
 
-static void test_the_steps_of_a_burst_leave_memory_for_other_requests(void **state)
+static void limit_connections_too(struct node_config *config)
 {
-    struct fixture *f = formed(state, limit_memory);
-    char keys[4 * 100 + 1];
+    limit_memory(config);
+    config->client_bytes_max = INFLIGHT_MAX / 4;
+}
 
-    for (size_t i = 0; i < 100; i++)
-        (void)snprintf(keys + 4 * i, sizeof(keys) - 4 * i, "k%02zu ", i);
-    keys[sizeof(keys) - 2] = 0;
-    for (unsigned i = 0; i < 3; i++)
-        f->rig.machines[i].frozen = true;
-    for (unsigned i = 0; i < 150; i++)
-        (void)transact(f, i % 3, RPC_REGISTER_COMMIT, keys);
-    for (unsigned i = 0; i < 3; i++)
-        f->rig.machines[i].frozen = false;
-    node_rig_release(&f->rig);
-    node_rig_run(&f->rig, 5);
-    for (unsigned i = 0; i < 3; i++)
-        assert_in_range(node_of(f, i)->env.request_bytes, 1, INFLIGHT_MAX * 3 / 4);
-    node_rig_run(&f->rig, 6000);
-    for (unsigned i = 0; i < 3; i++)
-        assert_int_equal(node_of(f, i)->requests.transactions.claimed, 0);
+/* The estimate for the steps is generous, so it may pause a connection, but must refuse nothing. */
+static void test_a_burst_of_commits_pauses_its_connection(void **state)
+{
+    struct fixture *f = formed(state, limit_connections_too);
+    const unsigned count = INFLIGHT_MAX / 2 / (2 * 100 * sizeof(struct request)) + 1;
+    char keys[6 * 100 + 1];
+    uint32_t first = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        uint32_t request;
+
+        for (size_t key = 0; key < 100; key++)
+            (void)snprintf(keys + 6 * key, sizeof(keys) - 6 * key, "%02uk%02zu ", i % 100, key);
+        keys[sizeof(keys) - 2] = 0;
+        request = transact(f, 0, RPC_REGISTER_COMMIT, keys);
+        first = i == 0 ? request : first;
+    }
+    assert_true(f->rig.machines[0].client_paused);
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(count_with(f, first, count, ""), count);
+    assert_false(f->rig.machines[0].client_paused);
 }
 
 static void test_a_commit_that_cannot_apply_does_not_end_as_unknown(void **state)
@@ -259,7 +266,7 @@ int main(void)
         TEST(test_commits_of_the_same_age_seldom_abort_each_other),
         TEST(test_snapshots_of_a_large_value_are_paced_like_gets),
         TEST(test_the_values_of_snapshots_leave_memory_for_other_requests),
-        TEST(test_the_steps_of_a_burst_leave_memory_for_other_requests),
+        TEST(test_a_burst_of_commits_pauses_its_connection),
         TEST(test_a_commit_that_cannot_apply_does_not_end_as_unknown),
     };
 
