@@ -189,6 +189,19 @@ static void advise_on_backups(const struct node *node, const struct loop_status 
                rough_time(age_ms).text);
 }
 
+static void advise_on_backup_tool(const struct node *node, const struct loop_status *sum,
+                                  struct buffer *list)
+{
+    const uint64_t age_ms = node->env.now_ms - MIN(node->env.now_ms, sum->unwatched_backup_ms);
+
+    if (sum->unwatched_backup_ms == 0 || age_ms > BACKUP_FAILURE_SHOWN_MS)
+        return;
+    advice_add(list, topic_of(VERDICT_ATTENTION, "backup", "tool"),
+               "a tool before 0.15 took a backup %s ago. This cluster uses transactions, and that "
+               "backup may have a part of one. Upgrade the `shoal` that takes your backups",
+               rough_time(age_ms).text);
+}
+
 void advise_on_cluster(const struct node *node, const struct loop_status *sum, bool member_away,
                        struct buffer *list)
 {
@@ -197,4 +210,5 @@ void advise_on_cluster(const struct node *node, const struct loop_status *sum, b
     advise_on_change(node, list);
     advise_on_setup(node, list);
     advise_on_backups(node, sum, list);
+    advise_on_backup_tool(node, sum, list);
 }

@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-enum { STARTING_CHECK_MS = 10 };
+enum { STARTING_CHECK_MS = 10, HELD_CHECK_MS = 5 };
 
 /* --- the window --- */
 
@@ -105,6 +105,35 @@ void transaction_leave_window(struct requests *requests, struct transaction *txn
     txn->share.weight = 0;
 }
 
+/* --- a backup's hold --- */
+
+static bool is_held(const struct requests *requests, const struct transaction *txn)
+{
+    for (unsigned i = 0; !txn->reads && i < txn->count; i++) {
+        if (holds_cover(requests->transactions.holds, requests->env->now_ms,
+                        txn->items[i].asked.bucket))
+            return true;
+    }
+    return false;
+}
+
+/* Another loop's hold may begin earlier or end later than this one's, so a commit that was sent
+ * back pauses in any case. */
+bool transaction_waits_for_hold(struct requests *requests, struct transaction *txn)
+{
+    struct env *env = requests->env;
+
+    if ((!txn->sent_back && !is_held(requests, txn)) || env->now_ms >= txn->deadline_ms)
+        return false;
+    env->counters.transactions_held += !txn->was_held;
+    txn->was_held = true;
+    txn->sent_back = false;
+    transaction_leave_window(requests, txn, false);
+    txn->phase = TRANSACTION_AWAITS_NODE;
+    timers_set(&requests->transactions.timers, &txn->timer, env->now_ms + HELD_CHECK_MS);
+    return true;
+}
+
 /* --- the node and the cluster --- */
 
 /* Whether to wait for what a node learns in its first moments: the cluster's time, from which ids
@@ -135,6 +164,8 @@ static int check_cluster(const struct requests *requests, const struct transacti
         why->reason = REASON_LACKS_FEATURE;
         return RPC_E_REFUSED;
     }
+    if (txn->was_held && txn->deadline_ms <= requests->env->now_ms)
+        return rpc_refuse(why, RPC_TIMEOUT, "a backup has held this commit until its timeout");
     /* A client that has set `deadline_ms` may have misjudged this node's clock. */
     if (txn->deadline_ms <= requests->env->now_ms) {
         return rpc_refuse(why, txn->request.options.deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,
@@ -158,7 +189,7 @@ void transaction_admit(struct requests *requests, struct transaction *txn)
                    requests->env->now_ms + STARTING_CHECK_MS);
     } else if (check_cluster(requests, txn, &why) != 0) {
         refuse(requests, txn, &why);
-    } else {
+    } else if (!transaction_waits_for_hold(requests, txn)) {
         enter_window(requests, txn, client);
     }
 }

@@ -77,7 +77,7 @@ static void begin_locks(struct requests *requests, struct transaction *txn)
     }
     /* This lock only keeps the home's place. Without it, the `decide` of a large transaction would
      * often find a younger one there, and have to abort that. */
-    step.write = (struct register_request){.action = REGISTER_CHECK};
+    step.write = (struct register_request){.action = txn->reads ? REGISTER_GET : REGISTER_CHECK};
     if (txn->count > 2 && !txn->aborted)
         transaction_send(requests, txn, home, &step);
 }
@@ -247,6 +247,9 @@ void phases_advance(struct requests *requests, struct transaction *txn)
     if (txn->phase == TRANSACTION_LOCKS && txn->aborted && !txn->loser)
         unlock_items(requests, txn);
     while (txn->waiting == 0) {
+        if (txn->phase == TRANSACTION_UNLOCKS && txn->client &&
+            transaction_waits_for_hold(requests, txn))
+            return;
         if (end_phase(requests, txn))
             continue;
         assert(!txn->client);

@@ -105,6 +105,12 @@ static void take_lock(struct requests *requests, struct transaction *txn,
     if (item->locked || !is_needed(txn, item))
         return;
     txn->aborted = true;
+    /* A backup holds this lock back. Its item may fail too, so no later one may be named. */
+    if (outcome.verdict == REGISTER_AGAIN) {
+        txn->sent_back = true;
+        txn->loser = NULL;
+        return;
+    }
     txn->refusal = outcome.verdict;
     txn->loser = txn->request.options.retry || follows_a_condition(txn, item) ? item : NULL;
     if (!txn->loser)

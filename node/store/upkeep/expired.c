@@ -143,6 +143,31 @@ bool store_next_expired(struct store *store, struct purge_cut cut, unsigned *wor
     return true;
 }
 
+bool store_find_partly_expiring(const struct store *store, uint64_t *position, unsigned work,
+                                unsigned count_max, struct buffer *keys)
+{
+    struct index_cursor cursor = store_index_from(&store->index, *position);
+    unsigned visited = 0, count = 0;
+
+    for (const struct entry *entry; (entry = store_index_next(&store->index, &cursor));) {
+        const struct store_key key = {.space = STORE_OWN,
+                                      .position = entry->position,
+                                      .fingerprint = entry->fingerprint,
+                                      .nameless = true};
+        /* It must not stop between two entries of one position. */
+        const bool stops = (visited++ >= work || count >= count_max) && key.position != *position;
+
+        *position = key.position;
+        if (stops)
+            return false;
+        if (entry->due_s != UINT32_MAX && (entry->flags & ~ENTRY_DUE) == 0) {
+            buffer_append(keys, &key, sizeof(key));
+            count++;
+        }
+    }
+    return true;
+}
+
 void store_note_unexpired(struct store *store, const struct store_record *record)
 {
     struct entry *entry = store_state_find(store, &record->key);
