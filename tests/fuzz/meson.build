@@ -26,6 +26,7 @@ fuzzers = {
   'seal': proto_dep,
   'terms': [terms_dep, dep_jansson],
   'token': proto_dep,
+  'touched': [touched_dep, tool_dep],
   'transaction': proto_dep,
 }
 

@@ -12,9 +12,13 @@
 
 enum { WORKERS = 4, WAIT_MS_MAX = 100, PAUSE_MS_MAX = 10000, PROGRESS_BYTES = 1 << 20 };
 
+/* A cut between regions leaves many intents, and the get of each would take a second to fail. */
+enum { CUT_OFF_US = 10 * 1000 * 1000 };
+
 struct worker {
     struct diff *diff; /* NULL while the worker has no part */
     bool asking;
+    bool is_wide;     /* The watch has made its last request read most regions. */
     bool wants_large; /* The next key is large. Only one worker at a time may ask for such a key. */
     uint64_t due_us, failing_us;
 };
@@ -49,6 +53,13 @@ bool run_restart_part(struct run *run, unsigned number)
     run->manifest.parts[number] = (struct part){0};
     run->parts[number].state = PART_WAITS;
     return true;
+}
+
+void run_note_layer(struct run *run, const struct layer *layer)
+{
+    if (layer->weight > 0)
+        buffer_append(&run->added, layer, sizeof(*layer));
+    run->unsaved_bytes += layer->index_size + layer->data_size;
 }
 
 /* The saved progress only spares the next run some work, so a failure here does not fail the
@@ -93,7 +104,8 @@ static void name_unsaved(struct run *run, const struct backup_entry *entry,
 
 /* Reads a register whose replicas differ, and replaces its record with the result. The newest
  * replica may hold a write that never takes effect, and only a get decides that. A region that is
- * cut off from the others cannot decide, and saves the replica that it has.
+ * cut off from the others cannot decide, and saves the replica that it has. If the cluster
+ * uses transactions, the watch tries again after the pass.
  *
  * The get has to write, so it fails while the disks are full. The register is then left out like a
  * damaged key. Further registers get a single attempt, or each would take all of
@@ -106,12 +118,16 @@ static bool settle_register(struct run *run, const struct backup_entry *entry,
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     int r;
 
+    if (run->watch.used && shoal_now_us() < run->cut_off_until_us)
+        return watch_postpone(run, &entry->listed);
     for (uint64_t failing_us = 0;; wait_readable(-1, RETRY_PAUSE_US)) {
         shoal_reply_fini(&reply);
         r = shoal_register_get(run->tool->shoal, entry->listed.bucket, entry->listed.key, &options,
                                &reply);
-        if (r == 0 && reply.failed && shoal_regions_of(&reply).cause[0])
-            return true;
+        if (r == 0 && reply.failed && shoal_regions_of(&reply).cause[0]) {
+            run->cut_off_until_us = shoal_now_us() + CUT_OFF_US;
+            return watch_postpone(run, &entry->listed);
+        }
         if (r || run->lacks_registers ||
             !retry_repeats(&run->patience, run->tool, &reply, &failing_us))
             break;
@@ -124,7 +140,8 @@ static bool settle_register(struct run *run, const struct backup_entry *entry,
         record->flags = CHANGES_DAMAGED;
         backup_entry_pack_damaged(entry, packed);
     } else if (run_check_reply(run, r, &reply)) {
-        backup_entry_pack_register(entry, shoal_register_of(&reply), packed);
+        backup_entry_pack_register(entry, shoal_register_of(&reply),
+                                   shoal_entry_version(&entry->listed), packed);
     } else {
         return false;
     }
@@ -201,8 +218,8 @@ static bool after_step(struct run *run, struct worker *worker, bool good)
         return true;
     run->manifest.parts[number] = diff->part;
     run->parts[number] =
-        (struct run_part){PART_SAVED, diff->weight, diff->changed, diff->writer.layer};
-    run->unsaved_bytes += diff->writer.layer.index_size + diff->writer.layer.data_size;
+        (struct run_part){PART_SAVED, diff->weight, MAX(diff->changed, run->parts[number].changed)};
+    run_note_layer(run, &diff->writer.layer);
     if (run->unsaved_bytes >= PROGRESS_BYTES)
         run_save_progress(run);
     release(worker);
@@ -239,6 +256,8 @@ static bool ask(struct run *run, struct worker *worker, unsigned tag)
     int r;
 
     options.set &= SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
+    watch_fit_level(run, &options);
+    worker->is_wide = run->watch.wide;
     pack_array(&packed, grouped > 0 ? 5 : 4); /* A node before 0.6 takes only four. */
     pack_array(&packed, scope->bucket_count);
     for (unsigned i = 0; i < scope->bucket_count; i++)
@@ -285,6 +304,12 @@ static bool take_reply(struct run *run, struct worker *worker, const struct shoa
     worker->asking = false;
     if (retry_repeats(&run->patience, run->tool, reply, &worker->failing_us)) {
         worker->due_us = shoal_now_us() + RETRY_PAUSE_US;
+        return true;
+    }
+    if (reply->failed && worker->is_wide && shoal_regions_of(reply).cause[0]) {
+        run->watch.wide = false;
+        run->watch.doubt = "other regions could not be reached";
+        worker->failing_us = 0;
         return true;
     }
     if (!run_check_reply(run, 0, reply))
@@ -373,7 +398,7 @@ static bool step(struct run *run, struct worker *workers, int wait_ms)
     if (r || interrupted())
         return dir_fail(run->dir, "%s", r ? shoal_outcome_text(r) : "interrupted");
     show_progress(run, workers);
-    return !replied || take_reply(run, &workers[reply.tag], &reply);
+    return (!replied || take_reply(run, &workers[reply.tag], &reply)) && watch_keep_up(run);
 }
 
 bool run_ask(struct run *run)

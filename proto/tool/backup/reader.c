@@ -139,9 +139,9 @@ bool backup_skip_damage(struct backup_reader *reader)
            salvage_open(&reader->salvage, reader->dir, span_of(reader, reader->next_part - 1));
 }
 
-bool backup_may_lack_registers(const struct backup_reader *reader)
+unsigned backup_marks(const struct backup_reader *reader)
 {
-    return manifest_may_lack_registers(reader->dir, &reader->manifest);
+    return manifest_marks(reader->dir, &reader->manifest);
 }
 
 struct backup_doubts backup_doubts(const struct backup_reader *reader)

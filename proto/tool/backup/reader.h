@@ -62,6 +62,12 @@ struct backup_info {
     uint64_t damaged; /* keys that the cluster could not read */
 };
 
+enum backup_mark {
+    BACKUP_MAY_LACK_REGISTERS = 1 << 0, /* too few owners of some registers voted */
+    BACKUP_MAY_BE_TORN = 1 << 1,        /* it may have a part of a transaction */
+    BACKUP_MARKS_ALL = BACKUP_MAY_LACK_REGISTERS | BACKUP_MAY_BE_TORN,
+};
+
 enum backup_fault {
     BACKUP_KEY_INTACT,
     /* The key was in a damaged file. The record's `key` is NULL, or an older version that gives the
@@ -130,8 +136,7 @@ void backup_release_entry(struct backup_reader *reader);
  * (files/salvage.h). Returns false if reading cannot go on because the failure was not damage, but
  * for example a missing permission. */
 MUST_CHECK bool backup_skip_damage(struct backup_reader *reader);
-/* Whether too few owners of some registers voted while the backup was taken. */
-bool backup_may_lack_registers(const struct backup_reader *reader);
+unsigned backup_marks(const struct backup_reader *reader); /* bits of enum backup_mark */
 struct backup_doubts backup_doubts(const struct backup_reader *reader);
 /* Restricts the next reads to the part (a sixteenth of the ring) that contains this position. */
 void backup_reader_limit(struct backup_reader *reader, uint64_t position);

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "proto/tool/backup/diff.h"
+#include "proto/tool/backup/whole/watch.h"
 #include "proto/tool/cli/progress.h"
 #include "proto/tool/cli/retry.h"
 
@@ -29,9 +30,14 @@ struct run {
     struct run_part {
         enum { PART_WAITS, PART_ASKED, PART_SAVED } state;
         uint64_t weight, changed; /* copied from the part's finished struct diff */
-        struct layer added;       /* the layer that this run has added */
     } parts[PARTS];
+    struct buffer added;    /* struct layer: those that this run has written */
     uint64_t unsaved_bytes; /* The size of the new layers that no saved manifest names yet. */
+
+    struct watch watch;
+    unsigned owner_count;      /* of each key in this region */
+    uint64_t cut_off_until_us; /* until then, the pass leaves all gets to the watch */
+    unsigned marks;            /* bits of enum backup_mark */
 
     json_t *damaged; /* the names of the first keys that could not be read */
     /* Some of the unreadable keys are registers whose state the cluster could not determine. */
@@ -44,8 +50,7 @@ enum backup_outcome {
     BACKUP_GOOD,
     /* The backup has far fewer keys than an earlier one, or the named buckets are empty. */
     BACKUP_SUSPECT,
-    BACKUP_INCOMPLETE, /* The backup lacks keys that the cluster could not read, or may lack
-                          registers. */
+    BACKUP_INCOMPLETE, /* The backup lacks keys that the cluster could not read, or is marked. */
     BACKUP_DISK_FULL,  /* This and BACKUP_FAILED mean that there is no new backup. */
     BACKUP_FAILED,
 };
@@ -63,4 +68,7 @@ MUST_CHECK bool run_restart_part(struct run *run, unsigned number);
 /* Checks the outcome of a call to libshoal and its reply. If either is a failure, it records the
  * cause and returns false. */
 MUST_CHECK bool run_check_reply(struct run *run, int outcome, const struct shoal_reply *reply);
+/* Lays the watch's patch over all parts, and clears it. */
+MUST_CHECK bool run_apply_patch(struct run *run);
+void run_note_layer(struct run *run, const struct layer *layer); /* that this run has written */
 void run_save_progress(struct run *run);

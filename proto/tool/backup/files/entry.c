@@ -107,10 +107,8 @@ void backup_entry_pack_damaged(const struct backup_entry *entry, struct buffer *
     pack_entry_bool(buffer, "damaged", true);
 }
 
-/* A get does not return the version of an absent register, so in that case the entry keeps the
- * version from the listing. */
 void backup_entry_pack_register(const struct backup_entry *entry, struct shoal_register found,
-                                struct buffer *buffer)
+                                uint64_t absent_version, struct buffer *buffer)
 {
     const struct shoal_entry *listed = &entry->listed;
     struct map_writer map;
@@ -123,8 +121,7 @@ void backup_entry_pack_register(const struct backup_entry *entry, struct shoal_r
         pack_bin(pack_key(&map, "value"), bytes_of(found.value.data, found.value.size));
     else
         pack_nil(pack_key(&map, "value"));
-    pack_uint(pack_key(&map, "version"),
-              found.exists ? found.version : shoal_entry_version(listed));
+    pack_uint(pack_key(&map, "version"), found.exists ? found.version : absent_version);
     if (found.expires_ms != 0)
         pack_uint(pack_key(&map, "expires_ms"), found.expires_ms);
     pack_map_close(&map);

@@ -28,6 +28,7 @@ struct export_key *backup_entry_key(const struct backup_entry *entry);
  * the mark `damaged`. */
 void backup_entry_pack_damaged(const struct backup_entry *entry, struct buffer *buffer);
 /* Packs an entry with the names of `entry`, and with the register's state from `found`, which is
- * the result of a get. */
+ * the result of a get. A get does not return the version of an absent register, so the entry then
+ * has `absent_version`. */
 void backup_entry_pack_register(const struct backup_entry *entry, struct shoal_register found,
-                                struct buffer *buffer);
+                                uint64_t absent_version, struct buffer *buffer);

@@ -19,8 +19,9 @@ struct layer {
 
 /* A part is a sixteenth of the ring. The newest layer that has a key's position decides the key's
  * state. */
-/* A backup that may lack registers counts one more damaged key in this part than its layers have.
- * So tools before 0.11 also take it for incomplete, and keep the last complete backup. */
+/* This part counts more damaged keys than its layers have, and the surplus is the backup's marks
+ * (enum backup_mark). So older tools, too, take a marked backup for incomplete, and keep the last
+ * complete one. */
 enum { MARKED_PART = 0 };
 
 struct part {

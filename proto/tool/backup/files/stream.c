@@ -294,6 +294,27 @@ struct bytes stream_take(struct stream *stream, uint64_t max)
     return bytes;
 }
 
+/* All frames but the last are full. If a size is damaged, the next frame that is read fails its
+ * check. */
+uint64_t stream_skip_frames(struct stream *stream, uint64_t max)
+{
+    uint64_t skipped = 0;
+    uint8_t word[4];
+
+    assert(stream->kind == STREAM_DATA);
+    while (max - skipped > STREAM_FRAME_SIZE && stream->taken == stream->frame.size &&
+           stream->outcome == 0 && get(stream, word, sizeof(word))) {
+        const uint32_t size = bytes_load32(word);
+
+        if (size > STORED_SIZE_MAX || fseeko(stream->file, size, SEEK_CUR) != 0)
+            stream_fail(stream, STREAM_E_DAMAGED);
+        stream->file_size += size;
+        stream->frames++;
+        skipped += STREAM_FRAME_SIZE;
+    }
+    return skipped;
+}
+
 /* --- going on after damage --- */
 
 /* Blocks that the disk cannot read are filled with zeroes. */

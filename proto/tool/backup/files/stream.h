@@ -77,6 +77,9 @@ static inline struct bytes stream_peek(struct stream *stream, size_t size)
 /* Consumes and returns between 1 and `max` bytes, or none if the stream has failed. Reading past
  * the end of the stream counts as damage. */
 struct bytes stream_take(struct stream *stream, uint64_t max);
+/* Passes over whole frames of a data file without reading or checking them, but over at most `max`
+ * bytes. Returns how many bytes that was. It does nothing in the middle of a frame. */
+uint64_t stream_skip_frames(struct stream *stream, uint64_t max);
 /* Continues a failed stream at the next intact frame, and sets `frames` to the number of that
  * frame. The caller must have set `id`, because the file's header may be damaged. Returns false if
  * it finds no intact frame. */

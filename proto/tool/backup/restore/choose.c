@@ -158,6 +158,12 @@ static const char *name_of(struct backup_dir *dir, const struct backup_info *inf
     return text;
 }
 
+/* Whether --at has the time that name_of gives for this backup. */
+static bool is_named(const struct search *search, const struct backup_info *info)
+{
+    return search->at_ms / 1000 == info->ended_ms / 1000 && !has_own_number(search->dir, info);
+}
+
 /* Refuses a backup that has far fewer keys than an earlier one, unless --at names it. Release 0.4
  * did not mark such backups as shrunk, so its backups are always compared. */
 static bool check_size(struct search *search, const struct backup_info *info)
@@ -166,11 +172,9 @@ static bool check_size(struct search *search, const struct backup_info *info)
     CLEANUP(mem_freep) struct size_verdict *sizes = sizes_of_backups(dir);
     const struct size_verdict verdict = sizes[search->index];
     CLEANUP(mem_freep) struct backup_info *earlier = mem_alloc(sizeof(*earlier));
-    const bool is_named =
-        search->at_ms / 1000 == info->ended_ms / 1000 && !has_own_number(dir, info);
     char earlier_name[UTC_TEXT_SIZE], name[UTC_TEXT_SIZE];
 
-    if (is_named || (!verdict.shrunk && !generation_is_of_0_4(info->generation)))
+    if (is_named(search, info) || (!verdict.shrunk && !generation_is_of_0_4(info->generation)))
         return true;
     if (!verdict.baseline || !backup_info(dir, verdict.baseline - 1, earlier) ||
         !dir_load(dir, search->index, &search->manifest) ||
@@ -186,6 +190,38 @@ static bool check_size(struct search *search, const struct backup_info *info)
                     backup_cluster_key(earlier) == backup_cluster_key(info) ? ""
                                                                             : " of another cluster",
                     earlier->keys, earlier_name, name);
+}
+
+/* Finds the last earlier backup that fits and is whole, and leaves it in `search->manifest`. */
+static bool find_whole(struct search *search)
+{
+    for (size_t i = search->index; i-- > 0;) {
+        if (dir_load(search->dir, i, &search->manifest) && fits(search, &search->manifest.info) &&
+            search->manifest.info.damaged == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Refuses a backup that may have a part of a transaction, unless --at names it. */
+static bool check_whole(struct search *search, const struct backup_info *info)
+{
+    struct backup_dir *dir = search->dir;
+    char whole_name[UTC_TEXT_SIZE], name[UTC_TEXT_SIZE], whole[2 * UTC_TEXT_SIZE + 64];
+
+    if (is_named(search, info) || !dir_load(dir, search->index, &search->manifest) ||
+        !(manifest_marks(dir, &search->manifest) & BACKUP_MAY_BE_TORN))
+        return true;
+    (void)snprintf(whole, sizeof(whole), "there is no earlier whole one");
+    if (find_whole(search)) {
+        (void)snprintf(whole, sizeof(whole), "choose the last whole one with --at %s",
+                       name_of(dir, &search->manifest.info, whole_name));
+    }
+    (void)name_of(dir, info, name);
+    return dir_fail(dir,
+                    "backup %" PRIu64 " may have a part of a transaction; %s. To take this one "
+                    "anyway, use --at %s",
+                    info->number, whole, name);
 }
 
 static bool choose_by_time(struct search *search, struct chosen *ret_chosen)
@@ -206,7 +242,8 @@ static bool choose_by_time(struct search *search, struct chosen *ret_chosen)
                       search->why);
     }
     return backup_info(dir, search->index, info) && check_buckets(search, info) &&
-           check_age(search, info) && check_size(search, info);
+           check_age(search, info) && check_size(search, info) &&
+           (!ret_chosen->must_be_whole || check_whole(search, info));
 }
 
 bool backup_choose(struct backup_dir *dir, const char *at, struct shoal_bytes bucket,

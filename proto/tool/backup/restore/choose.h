@@ -8,6 +8,8 @@
 #include "proto/tool/cli/tool.h"
 
 struct chosen {
+    /* The caller sets this to refuse a backup that may have a part of a transaction. */
+    bool must_be_whole;
     struct backup_info info;
     /* The number of a newer backup that was skipped with a warning, because it lacks files or has a
      * damaged manifest. It is 0 if none was skipped. */

@@ -152,7 +152,9 @@ static enum exit_code print_chosen(struct look *look)
         return TOOL_ERROR;
     if (code != TOOL_OK || command == COMMAND_GET)
         return code;
-    return look->damaged > 0 || look->records.may_lack_registers ? TOOL_INCOMPLETE : TOOL_OK;
+    return look->damaged > 0 || look->records.may_lack_registers || look->records.may_be_torn
+               ? TOOL_INCOMPLETE
+               : TOOL_OK;
 }
 
 enum exit_code look_into_backup(struct tool *tool)

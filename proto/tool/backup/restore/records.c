@@ -68,7 +68,12 @@ static bool go_past_error(struct records *records)
 
 void records_warn_if_incomplete(struct records *records)
 {
-    records->may_lack_registers = backup_may_lack_registers(records->reader);
+    const unsigned marks = backup_marks(records->reader);
+
+    records->may_lack_registers = marks & BACKUP_MAY_LACK_REGISTERS;
+    records->may_be_torn = marks & BACKUP_MAY_BE_TORN;
+    if (records->may_be_torn)
+        tool_complain("warning: this backup may have a part of a transaction");
     if (records->may_lack_registers)
         tool_complain("warning: this backup may lack registers, or have outdated or deleted ones; "
                       "an earlier one may be complete");

@@ -25,7 +25,7 @@ struct records {
     struct selection selection;
     bool omits_doubtful; /* Treat keys with BACKUP_KEY_IN_DOUBT as missing. */
 
-    bool may_lack_registers; /* set by records_warn_if_incomplete */
+    bool may_lack_registers, may_be_torn; /* set by records_warn_if_incomplete */
     bool met_damage;
     bool stopped; /* A file cannot be read, and the cause has been printed. */
     /* `missing` counts the keys that were lost in damaged files. `nameless` counts those among them

@@ -1,0 +1,300 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A backup has each transaction wholly or not at all, or else it is marked."""
+import itertools
+import os
+import signal
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from harness.backups import Backups
+from harness.bank import ACCOUNTS, BUSY, HOLD, LOST, balances, take_whole, transfer, transferring
+from harness.changes import command, newcomers
+from harness.cluster import SHOAL, environment, shoal, wait_until, wait_voting
+from harness.last_release import TOOL, V0_14, built
+from harness.proxy import Proxy
+from harness.regions import delaying
+from harness.tokens import start_with_tokens
+
+
+def through_proxy(cluster, node):
+    proxy = Proxy(node)
+    return proxy, Backups(cluster, proxy, '--no-route')
+
+
+def is_page(result):
+    return 'records' in result or 'differs' in result
+
+
+@pytest.fixture
+def start():
+    """A node dies with the thread that has started it, so a proxy's threads let this one start nodes."""
+    with ThreadPoolExecutor(1) as pool:
+        yield lambda node: pool.submit(node.start).result()
+
+
+def open_accounts(cluster, names='abc', **settings):
+    nodes = cluster.start(names, partitions=16, **settings)
+    nodes[0].call('register_commit', transfer(keys=ACCOUNTS))
+    return nodes
+
+
+def backup_advice(node):
+    return [each['text'] for each in node.status()['advice'] if each['about'] == 'backup']
+
+
+def test_the_total_holds_while_a_node_is_killed_down_and_starting(start, cluster):
+    nodes, tokens = start_with_tokens(cluster, partitions=16, loops=2)
+    a, b, c = nodes
+    proxy = Proxy(a)
+    backups = Backups(cluster, proxy, '--no-route', '--token-file', tokens.file('reader'))
+
+    def in_the_pass(event):
+        pages = itertools.count()
+        proxy.edit = lambda result: is_page(result) and next(pages) == 8 and event()
+
+    with transferring(a, a, b):
+        assert take_whole(backups)['register_gets'] > 0
+        take_whole(backups, 'bank')
+        for event in c.kill, lambda: None, lambda: start(c):
+            in_the_pass(event)
+            take_whole(backups)
+        wait_voting(nodes)
+        take_whole(backups)
+    assert backups.run('backups', '--verify').returncode == 0
+
+
+def test_commits_between_any_two_reads_of_a_backup_leave_it_whole(cluster):
+    def commit(result):
+        if is_page(result) or ('value' in result and next(gets) < 150):
+            a.call('register_commit', transfer())
+            count = a.call('register_add', 'bank', 'count', 1)
+            a.call('register_commit', [{'bucket': 'bank', 'key': 'count', 'if_match': count['version']},
+                                       {'bucket': 'bank', 'key': f'seen{count["value"]}', 'put': '1'}])
+
+    a, _, _ = open_accounts(cluster)
+    proxy, backups = through_proxy(cluster, a)
+    proxy.edit = commit
+    for _ in range(2):
+        gets = itertools.count()
+        taken = take_whole(backups)
+        saved = balances(backups, taken['number'])
+        assert taken['keys'] == len(saved)
+        assert max(int(key[4:]) for key in saved if key.startswith('seen')) <= saved['count']
+    proxy.edit = None
+    backups.take_exact()
+    assert backups.run('backups', '--verify').returncode == 0
+
+
+def test_a_backup_has_the_deletes_of_transactions_and_none_of_their_absent_checks(cluster):
+    def move_coin(result):
+        if is_page(result):
+            at = next(places)
+            a.call('register_commit', [{'bucket': 'bank', 'key': f'coin{at}', 'delete': True},
+                                       {'bucket': 'bank', 'key': 'absent', 'if_absent': True},
+                                       {'bucket': 'bank', 'key': f'coin{at + 1}', 'put': '1'}])
+
+    a, _, _ = open_accounts(cluster)
+    a.call('register_put', 'bank', 'coin0', '1')
+    proxy, backups = through_proxy(cluster, a)
+    places, proxy.edit = itertools.count(), move_coin
+    take_whole(backups)
+    assert [key for key in balances(backups, 1) if key.startswith('coin')] == [f'coin{next(places)}']
+    assert (b'bank', b'coin0', True) in backups.keys(1) and (b'bank', b'absent', True) not in backups.keys(1)
+
+
+def test_the_first_transactions_of_a_cluster_may_come_during_the_pass(cluster):
+    a, _, _ = cluster.start('abc', partitions=16)
+    proxy, backups = through_proxy(cluster, a)
+    pages = itertools.count()
+    proxy.edit = lambda result: is_page(result) and next(pages) == 8 and a.call(
+        'register_commit', transfer(keys=ACCOUNTS))
+    take_whole(backups)
+
+
+def test_a_pass_is_repeated_if_most_owners_restart_during_it(start, cluster):
+    def restart_two(result):
+        if is_page(result) and next(pages) == 8:
+            a.call('register_commit', transfer(keys=ACCOUNTS))
+            for node in b, c:
+                node.stop()
+                start(node)
+                wait_voting(nodes)
+
+    nodes = a, b, c = open_accounts(cluster)
+    proxy, backups = through_proxy(cluster, a)
+    pages, proxy.edit = itertools.count(), restart_two
+    take_whole(backups, '--timeout-ms', '60000')
+    assert sum(params[0][1] == b'' for params in proxy.heard('touched')) >= 2
+
+
+def test_a_backup_is_whole_after_an_interrupted_run(cluster):
+    def interrupt(result):
+        if is_page(result) and next(pages) == 12:
+            tool.send_signal(signal.SIGINT)
+
+    a, b, _ = open_accounts(cluster)
+    proxy, backups = through_proxy(cluster, a)
+    pages, proxy.edit = itertools.count(), interrupt
+    with transferring(a, b):
+        with subprocess.Popen([SHOAL, 'backup', backups.path, '--node', proxy.address, '--no-route'],
+                              stderr=subprocess.PIPE, env=environment()) as tool:
+            assert b'the next one goes on' in tool.stderr.read()
+        assert take_whole(backups)['number'] == 1
+
+
+def test_backups_during_a_move_are_whole_or_marked(cluster):
+    a, b, _ = open_accounts(cluster)
+    newcomers(cluster, a, 'd')
+    backups = Backups(cluster, a)
+
+    def take_one():
+        done = backups.run('backup')
+        assert done.returncode == 0 or (done.returncode == 3 and 'part of a transaction' in done.stderr), done
+        if done.returncode == 0:
+            assert sum(balances(backups, backups.numbers()[-1]).values()) == 0
+        return not a.epoch()['changing']
+
+    with transferring(a, b):
+        command(a, 'add d')
+        wait_until('the move ends', take_one, 120)
+        command(a, 'status --wait')
+        take_whole(backups)
+
+
+def test_backups_are_whole_in_three_regions_and_marked_in_one_that_is_cut_off(cluster):
+    with delaying(cluster, 5) as wan:
+        (eu, *_), (us, *_), _ = wan.form('eu', 'us', 'ap', partitions=16)
+        proxy, backups = through_proxy(cluster, eu)
+        with transferring(eu, us):
+            take_whole(backups)
+            assert {params[-1].get('consistency') for params in proxy.heard('changes')} == {'quorum'}
+            wan.cut('ap')
+            take_whole(backups)
+        wan.heal()
+        wan.cut('eu')
+        assert backups.take('--retry-seconds', '1', code=3)['may_be_torn']
+
+
+@pytest.mark.parametrize('edit, cause', [
+    ({'state': BUSY, 'rest_ms': 0}, 'kept changing its registers'),
+    ({'state': LOST}, 'nodes have restarted')])
+def test_a_backup_that_never_gets_a_quiet_answer_is_marked(cluster, edit, cause):
+    a, = open_accounts(cluster, 'a')
+    proxy, backups = through_proxy(cluster, a)
+    proxy.edit = lambda result: 'hold_ms' in result and proxy.heard('touched')[-1][0][1] and result.update(
+        edit, hold_ms=1)
+    done = backups.run('backup')
+    assert done.returncode == 3 and cause in done.stderr, done
+    asked = [params[0] for params in proxy.heard('touched')]
+    passes, holds = sum(not cursor for _, cursor, _ in asked), sum(hold == HOLD for *_, hold in asked)
+    assert (passes, holds) == ((3, 0) if edit['state'] == LOST else (1, 5))
+
+
+def test_a_backup_is_marked_if_a_touched_register_cannot_be_read(cluster):
+    def fail_gets(result):
+        if is_page(result) and next(pages) == 15:
+            a.call('register_commit', transfer())
+            proxy.faults['register_get'] = proxy.faults['register_get_many'] = ['timeout', 'no', {}]
+
+    a, = open_accounts(cluster, 'a')
+    proxy, backups = through_proxy(cluster, a)
+    pages, proxy.edit = itertools.count(), fail_gets
+    done = backups.run('backup', '--retry-seconds', '1')
+    assert done.returncode == 3 and 'could not be reached' in done.stderr, done
+
+
+def test_a_marked_backup_is_a_failed_run_and_is_restored_only_by_its_number(cluster):
+    a, _, _ = open_accounts(cluster)
+    backups = Backups(cluster, a)
+    take_whole(backups, '--r', '2')
+    for flags in ('--consistency', 'one'), ('--r', '1'):
+        taken = backups.take(*flags, code=3)
+        assert taken['may_be_torn'] and not taken['may_lack_registers'] and taken['holds'] == 0
+    wait_until('the status says so', lambda: 'incomplete' in str(backup_advice(a)))
+    listed = backups.json('backups', '--keep', '1')['backups']
+    assert [(each['number'], each['may_be_torn']) for each in listed] == [(1, False), (3, True)]
+    rows = backups.run('backups').stdout
+    assert rows.count('(may have a part of a transaction)') == 1 and 'lack' not in rows
+
+    for flags in (), ('--at', '0s'), ('--bucket', 'bank'):
+        backups.refuses('the last whole one with --at 1', 'restore', *flags)
+    assert backups.json('restore', '--at', '3', code=3)['may_be_torn']
+    looked = shoal('export', '--backup', backups.path)
+    assert looked.returncode == 3 and 'part of a transaction' in looked.stderr
+    assert take_whole(backups)['damaged'] == 0
+    assert not backups.json('restore')['may_be_torn']
+
+
+def test_a_cluster_without_transactions_is_never_held_or_marked_and_gets_no_warnings(cluster):
+    a, b, c = cluster.start('abc', partitions=16)
+    a.call('register_put', 'bank', 'ann', '1')
+    proxy, backups = through_proxy(cluster, a)
+    proxy.edit = lambda result: is_page(result) and a.call('register_add', 'bank', 'ann', 1)
+    taken = backups.take()
+    assert (taken['may_be_torn'], taken['holds'], taken['register_gets']) == (False, 0, 0)
+    assert len(proxy.heard('touched')) <= 2 + taken['seconds'] // 5
+    assert 'transaction' not in backups.run('restore', '--bucket', 'bank').stderr
+    proxy.edit = None
+    b.kill()
+    c.kill()
+    done = backups.run('backup', '--consistency', 'one', '--retry-seconds', '0')
+    assert 'transaction' not in done.stderr and not backups.json('backups')['backups'][-1]['may_be_torn']
+    assert {params[0][2] for params in proxy.heard('touched')} == {0}
+
+
+def test_a_node_without_the_method_still_serves_backups(cluster):
+    a, = cluster.start('a', partitions=16)
+    a.call('put', 'b', 'k', 'v')
+    proxy, backups = through_proxy(cluster, a)
+    proxy.faults['touched'] = ['unknown_method', 'no such method', {}]
+    assert backups.take()['keys'] == 1 and backups.json('restore')['unchanged'] == 1
+
+
+def test_a_restore_warns_if_it_can_break_what_transactions_keep_true(cluster):
+    def warnings(*flags):
+        done = backups.run('restore', *flags)
+        assert done.returncode == 0, done
+        return 'only some of its' in done.stderr, 'mixed with present ones' in done.stderr
+
+    a, = open_accounts(cluster, 'a')
+    backups = Backups(cluster, a)
+    take_whole(backups)
+    assert warnings() == warnings('--overwrite') == (False, True)
+    assert warnings('--exact') == warnings('--diff') == (False, False)
+    assert warnings('--exact', '--bucket', 'bank') == (True, False)
+    take_whole(backups, 'bank')
+    assert warnings('--exact', '--at', '2') == (True, False)
+
+
+def test_the_status_advises_upgrading_a_tool_that_reads_without_a_watch(cluster):
+    def read_as_an_older_tool():
+        a.call('changes', [[], bytes(16), b'', False])
+
+    a, = cluster.start('a', partitions=16, loops=1)
+    read_as_an_older_tool()
+    a.call('register_commit', transfer(keys=ACCOUNTS))
+    assert not backup_advice(a)
+    read_as_an_older_tool()
+    wait_until('the advice', lambda: 'Upgrade the `shoal`' in str(backup_advice(a)))
+    take_whole(Backups(cluster, a))
+    wait_until('its end', lambda: not backup_advice(a))
+
+
+@pytest.mark.upgrade
+def test_the_tool_of_0_14_takes_backups_and_heeds_the_mark(cluster):
+    def old(*arguments):
+        return subprocess.run([tree / 'build' / TOOL, *arguments, '--node', a.address], capture_output=True,
+                              text=True, env=environment(), check=False)
+
+    tree = built(os.environ['BUILD'], V0_14) or pytest.skip('it needs the history of git')
+    a, _, _ = open_accounts(cluster)
+    backups = Backups(cluster, a)
+    assert old('backup', backups.path).returncode == 0
+    assert 'Upgrade the `shoal`' in shoal('status', '--node', a.address).stdout
+    for _ in range(2):
+        backups.take('--consistency', 'one', code=3)
+    assert old('restore', backups.path).returncode == 3
+    assert old('backups', backups.path, '--keep', '1').stdout.count('may lack') == 1
+    assert backups.numbers() == [1, 3]
