@@ -205,6 +205,15 @@ def test_a_backup_is_marked_if_a_touched_register_cannot_be_read(cluster):
     assert done.returncode == 3 and 'could not be reached' in done.stderr, done
 
 
+def test_a_backup_that_may_lack_registers_has_both_marks(cluster):
+    a, = open_accounts(cluster, 'a')
+    proxy, backups = through_proxy(cluster, a)
+    proxy.edit = lambda result: is_page(result) and result.update(incomplete='too few owners vote')
+    taken = backups.take('--retry-seconds', '0', code=3)
+    listed, = backups.json('backups')['backups']
+    assert all(each['may_be_torn'] and each['may_lack_registers'] for each in (taken, listed))
+
+
 def test_a_marked_backup_is_a_failed_run_and_is_restored_only_by_its_number(cluster):
     a, _, _ = open_accounts(cluster)
     backups = Backups(cluster, a)
