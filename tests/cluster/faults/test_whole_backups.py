@@ -4,6 +4,7 @@ import itertools
 import os
 import signal
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -203,6 +204,23 @@ def test_a_backup_is_marked_if_a_touched_register_cannot_be_read(cluster):
     pages, proxy.edit = itertools.count(), fail_gets
     done = backups.run('backup', '--retry-seconds', '1')
     assert done.returncode == 3 and 'could not be reached' in done.stderr, done
+
+
+@pytest.mark.nightly
+def test_a_round_of_more_than_a_minute_is_no_reason_for_a_mark(cluster):
+    def slow_gets(result):
+        if is_page(result) and next(pages) == 15:
+            for bucket in range(20):
+                a.call('register_commit', transfer(f'more{bucket}', ACCOUNTS))
+        elif 'value' in result and (number := next(gets)) < 1990:
+            if number == 1900:
+                a.call('register_commit', transfer())
+            time.sleep(0.032)
+
+    a, = open_accounts(cluster, 'a')
+    proxy = Proxy(a, splits=True)
+    pages, gets, proxy.edit = itertools.count(), itertools.count(), slow_gets
+    assert take_whole(Backups(cluster, proxy, '--no-route'), '--timeout-ms', '60000')['seconds'] > 60
 
 
 def test_a_backup_that_may_lack_registers_has_both_marks(cluster):

@@ -15,7 +15,7 @@ enum {
 };
 
 struct rounds {
-    uint64_t shrunk_to, shrunk_us; /* the size and time of the last round that was much smaller */
+    uint64_t shrunk_to, shrunk_us; /* the size and end of the last round that was much smaller */
     uint64_t failing_us;           /* since when gets fail or no quorum answers; 0: all is well */
     uint64_t held_us;              /* when the present hold began; 0: there is none */
     unsigned holds;
@@ -36,7 +36,6 @@ static bool note_size(struct rounds *rounds, uint64_t count)
     if (count <= FEW || count >= rounds->shrunk_to - rounds->shrunk_to / 4)
         return false;
     rounds->shrunk_to = count;
-    rounds->shrunk_us = shoal_now_us();
     rounds->failing_us = 0; /* gets that fail now and then, as under a rate limit, do no harm */
     return true;
 }
@@ -69,6 +68,8 @@ static bool get_round(struct run *run, struct rounds *rounds, enum touched_hold 
     *ret_hold = TOUCHED_NO_HOLD;
     if (!failed && !watch_get_due(run, &failed))
         return false;
+    if (shrinks) /* after a long pass, such a round may itself take more than STUCK_SECONDS */
+        rounds->shrunk_us = shoal_now_us();
     if (!failed)
         rounds->failing_us = 0;
     else if (rounds->failing_us == 0)
