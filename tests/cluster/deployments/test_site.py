@@ -47,7 +47,11 @@ SEARCHES = {
     'unique constraint': 'use/transactions', 'hot key': 'use/transactions', 'upsert': 'use/coming-from',
     'encryption at rest': 'operate/security', 'connection pooling': 'use/clients',
     'exponential backoff': 'use/clients', 'time series': 'use/ranges', 'job queue': 'use/recipes',
-    'watch a key': 'use/waiting', 'hardware': 'operate/sizing', 'multi-tenancy': 'operate/tenants'}
+    'watch a key': 'use/waiting', 'hardware': 'operate/sizing', 'multi-tenancy': 'operate/tenants',
+    'race condition': 'use/registers', 'lost update': 'use/registers', 'read-modify-write': 'use/registers',
+    'multi-key': 'use/transactions', 'prevent overselling': 'use/transactions', 'webhook': 'use/recipes',
+    'two-phase commit': 'use/transactions', 'dead letter queue': 'use/recipes', 'foreign key': 'use/indexes',
+    'GDPR': 'operate/erasing'}
 RESULTS = "[...document.querySelectorAll('.md-search-result__item > a:first-child')].map((a) => a.pathname)"
 DRAWN = "document.querySelectorAll('.diagram > svg:has(.node, .actor)').length"
 # The whole query arrives at once, so that no result belongs to a part of it.
