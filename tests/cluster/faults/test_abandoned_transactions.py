@@ -51,12 +51,16 @@ def test_a_get_waits_at_most_half_a_second_for_a_dead_coordinator(cluster, commi
 
 def test_transactions_end_although_nobody_reads_their_registers(cluster):
     """Only a register without an intent or a decision is purged."""
-    scene = Abandoning(cluster, **FAST).start()
+    scene = Abandoning(cluster).start()
     deleted, refused_key = scene.guest('deleted'), scene.guest('refused')
     scene.guests.call('register_put', 'b', deleted, 'old')
     home = scene.abandon(item(deleted, delete=True))
     scene.home.call('register_delete', 'b', home)
     scene.abandon(item(refused_key, put='new'), commits=False)
+    for node in scene.nodes:  # Earlier, such short epochs could have fenced the commit that was held up.
+        node.stop()
+        node.settings.update(FAST)
+        node.start()
     wait_until('all are purged', lambda: all(
         node.status()['keys'] == 0 and node.status()['purge']['purged'] >= 2 for node in scene.nodes[:2]))
 
