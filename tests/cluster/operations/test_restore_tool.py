@@ -336,8 +336,9 @@ def jobs():
     container, = cron['spec']['jobTemplate']['spec']['template']['spec']['containers']
     yield {each['name']: each['value'] for each in container['env']}, container['command'][-1]
     service = yaml.safe_load((DEPLOY / 'compose/backup.yaml').read_text())['services']['backup']
+    _, loop = service['command'][-1].split('shoal-wait-ready 2>/dev/null\n')  # only the image has that script
     yield ({name: re.sub(r'\$\{\w+:-(.*?)\}', r'\1', text) for name, text in service['environment'].items()},
-           'sleep() { exit; }\n' + service['command'][-1].replace('$$', '$'))
+           'sleep() { exit; }\n' + loop.replace('$$', '$'))
 
 
 def test_the_shipped_jobs_take_backups_whose_age_is_a_metric(cluster):
