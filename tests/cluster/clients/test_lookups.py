@@ -24,7 +24,7 @@ COMMANDS = '''get b k, put b k v, del b k, get-many b k, watch b k, counter add 
     load b @/rows.csv, drop b, backup @/new, restore @/old --yes, export, import @/export, status, health,
     locate b k, top, buckets, group, consistency, bench --seconds 1, add n, remove n, replace n m, identity n,
     weight n=2, zone n=z, replicas, region remove r, cancel, hold 1m, repair, compact, reload, doctor,
-    index, index b f, scan b --order-by f, key add @/copy.key'''
+    index, index b f, scan b --order-by f, key add @/copy.key, commit @/commit.json, snapshot @/snapshot.json'''
 
 
 def configure(site, options, search='.'):
@@ -61,6 +61,8 @@ def test_every_command_keeps_its_timeout(cluster):
         with open(folder / 'export', 'wb') as file:
             subprocess.run([SHOAL, '--node', node.address, 'export'], stdout=file, check=True)
         (folder / 'rows.csv').write_text('a,b\n')
+        (folder / 'commit.json').write_text('{"items": [{"bucket": "b", "key": "k", "put": "v"}]}')
+        (folder / 'snapshot.json').write_text('{"items": [{"bucket": "b", "key": "k"}]}')
         (folder / 'copy.key').touch(0o600)
         (folder / 'copy.key').write_bytes(pathlib.Path(node.settings['cluster_key_file']).read_bytes())
         site.names.silent = True

@@ -276,7 +276,8 @@ int main(int count, char **words)
     if (hash_start() < 0)
         return 2;
     for (enum rpc_method method = RPC_NO_METHOD + 1; method < RPC_METHOD_END; method++)
-        assert(has_row(method) || !rpc_method_is(method, RPC_ON_KEY | RPC_BATCH));
+        assert(has_row(method) || !rpc_method_is(method, RPC_ON_KEY | RPC_BATCH) ||
+               rpc_method_is(method, RPC_INTERNAL));
     for (unsigned i = 0; i < key_call_count; i++) {
         if (fnmatch(only, key_calls[i].name, FNM_EXTMATCH) != 0)
             continue;
