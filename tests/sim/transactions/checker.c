@@ -135,11 +135,12 @@ void transaction_proposed(struct sim_cluster *cluster, unsigned number, uint64_t
 void transaction_has_receipt(struct sim_cluster *cluster, unsigned number, bool committed,
                              uint64_t version)
 {
-    if (committed)
+    if (committed) {
         transaction_committed(cluster, number, transaction_numbered(cluster, number)->home,
                               version);
-    else if (is_watching(cluster))
+    } else if (is_watching(cluster)) {
         note_refusal(cluster, number);
+    }
 }
 
 /* A guest changes only by an `unlock` with its version, and all of those are known by now. The home
