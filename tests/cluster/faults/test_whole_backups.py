@@ -9,10 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from harness.backups import Backups
+from harness.backups import Backups, call_all
 from harness.bank import ACCOUNTS, BUSY, HOLD, LOST, balances, take_whole, transfer, transferring
 from harness.changes import command, newcomers
-from harness.cluster import SHOAL, environment, shoal, wait_until, wait_voting
+from harness.cluster import SHOAL, environment, shoal, wait_delivered, wait_until, wait_voting
 from harness.last_release import TOOL, V0_14, built
 from harness.proxy import Proxy
 from harness.regions import delaying
@@ -170,12 +170,25 @@ def test_backups_are_whole_in_three_regions_and_marked_in_one_that_is_cut_off(cl
         proxy, backups = through_proxy(cluster, eu)
         with transferring(eu, us):
             take_whole(backups)
-            assert {params[-1].get('consistency') for params in proxy.heard('changes')} == {'quorum'}
+            levels = [params[-1].get('consistency') for params in proxy.heard('changes')]
+            assert levels[-1] == 'quorum' and levels.count('quorum') >= 16
             wan.cut('ap')
             take_whole(backups)
         wan.heal()
         wan.cut('eu')
         assert backups.take('--retry-seconds', '1', code=3)['may_be_torn']
+
+
+def test_a_backup_takes_the_values_from_its_own_region(cluster):
+    with delaying(cluster, 1) as wan:
+        regions = (eu, *_), _ = wan.form('eu', 'us', partitions=16)
+        eu.call('register_commit', transfer(keys=ACCOUNTS))
+        call_all(eu, [('put', 'files', str(key), os.urandom(10000), {'consistency': 'all'})
+                      for key in range(500)])
+        wait_delivered(sum(regions, []))
+        before = wan.bytes_between('us', 'eu')
+        assert take_whole(Backups(cluster, eu))['keys'] == 600
+        assert wan.bytes_between('us', 'eu') - before < 500 * 10000
 
 
 @pytest.mark.parametrize('edit, cause', [
