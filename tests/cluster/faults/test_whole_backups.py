@@ -196,6 +196,7 @@ def test_a_backup_takes_the_values_from_its_own_region(cluster):
     ({'state': LOST}, 'nodes have restarted')])
 def test_a_backup_that_never_gets_a_quiet_answer_is_marked(cluster, edit, cause):
     a, = open_accounts(cluster, 'a')
+    wait_until('its loops count', lambda: a.call('touched', [[], b'', 0])['state'] <= BUSY)
     proxy, backups = through_proxy(cluster, a)
     proxy.edit = lambda result: 'hold_ms' in result and proxy.heard('touched')[-1][0][1] and result.update(
         edit, hold_ms=1)
