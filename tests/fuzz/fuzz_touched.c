@@ -80,6 +80,7 @@ static void read_result(struct bytes bytes)
         must(register_name_split(name, &bucket, &key) && name.size <= REGISTER_NAME_SIZE_MAX);
 }
 
+/* NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -24,7 +24,8 @@ COMMANDS = '''get b k, put b k v, del b k, get-many b k, watch b k, counter add 
     load b @/rows.csv, drop b, backup @/new, restore @/old --yes, export, import @/export, status, health,
     locate b k, top, buckets, group, consistency, bench --seconds 1, add n, remove n, replace n m, identity n,
     weight n=2, zone n=z, replicas, region remove r, cancel, hold 1m, repair, compact, reload, doctor,
-    index, index b f, scan b --order-by f, key add @/copy.key, commit @/commit.json, snapshot @/snapshot.json'''
+    index, index b f, scan b --order-by f, key add @/copy.key,
+    commit @/commit.json, snapshot @/snapshot.json'''
 
 
 def configure(site, options, search='.'):
