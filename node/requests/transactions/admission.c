@@ -250,12 +250,15 @@ static bool token_allows(struct requests *requests, struct client *client,
 }
 
 /* What counts toward the connection's limit. Each step is a request here, and another at its
- * proposer. */
-static uint64_t charge_of(const struct transaction *txn, const struct client *client)
+ * proposer. That estimate must not let one transaction pause its connection, because the client's
+ * pings would then go unanswered, and it would take this node for dead. */
+static uint64_t charge_of(const struct env *env, const struct transaction *txn,
+                          const struct client *client)
 {
     const uint64_t steps = txn->block.size + txn->count * sizeof(struct request);
+    const uint64_t all = txn->block.size + 2 * steps + (txn->reads ? client->expected[false] : 0);
 
-    return txn->block.size + 2 * steps + (txn->reads ? client->expected[false] : 0);
+    return MAX((uint64_t)txn->block.size, MIN(all, env->config.client_bytes_max / 2));
 }
 
 /* The steps need memory too, so transactions may take only a part. A single one is admitted anyway,
@@ -309,7 +312,7 @@ void transactions_begin(struct requests *requests, struct client *client,
         request_refuse_item(requests, client->id, decoded, &why, faulty);
     } else if (token_allows(requests, client, txn)) {
         txn->client = client->id;
-        txn->charged = charge_of(txn, client);
+        txn->charged = charge_of(requests->env, txn, client);
         client_charge(requests->clients, client, txn->charged);
         set_deadline(requests->env, txn, event->waited_ms);
         transaction_admit(requests, txn);

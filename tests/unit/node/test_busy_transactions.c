@@ -213,6 +213,22 @@ static void limit_connections_too(struct node_config *config)
     config->client_bytes_max = INFLIGHT_MAX / 4;
 }
 
+static void limit_connections_tightly(struct node_config *config)
+{
+    config->client_bytes_max = 2 * sizeof(struct request);
+}
+
+/* A paused connection answers no ping, so its client would give it up while the commit waits. */
+static void test_one_commit_does_not_pause_its_connection(void **state)
+{
+    struct fixture *f = formed(state, limit_connections_tightly);
+    const uint32_t request = transact(f, 0, RPC_REGISTER_COMMIT, "a b c");
+
+    assert_false(f->rig.machines[0].client_paused);
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(count_with(f, request, 1, ""), 1);
+}
+
 /* The estimate for the steps is generous, so it may pause a connection, but must refuse nothing. */
 static void test_a_burst_of_commits_pauses_its_connection(void **state)
 {
@@ -266,6 +282,7 @@ int main(void)
         TEST(test_commits_of_the_same_age_seldom_abort_each_other),
         TEST(test_snapshots_of_a_large_value_are_paced_like_gets),
         TEST(test_the_values_of_snapshots_leave_memory_for_other_requests),
+        TEST(test_one_commit_does_not_pause_its_connection),
         TEST(test_a_burst_of_commits_pauses_its_connection),
         TEST(test_a_commit_that_cannot_apply_does_not_end_as_unknown),
     };
