@@ -82,8 +82,7 @@ class MockNodes:
                 self._read(key.fileobj, *key.data)
         now = time.monotonic()
         if self._held and now >= self._held_until:
-            self._answers = sorted(self._answers + self._held)
-            self._held, self.hold_s = [], 0
+            self.release()
         while self._answers and self._answers[0][0] <= now:
             _, _, connection, packed = heapq.heappop(self._answers)
             with contextlib.suppress(OSError):
@@ -92,7 +91,8 @@ class MockNodes:
 
     def release(self):
         """Ends a hold."""
-        self._held_until, self.hold_s = 0, 0
+        self._answers = sorted(self._answers + self._held)
+        self._held, self.hold_s = [], 0
 
     def owe_answers(self):
         return bool(self._answers)
