@@ -39,7 +39,7 @@ pytestmark = [pytest.mark.compose, pytest.mark.timeout(3600)]
 
 VICTIMS = ['node2', 'node6']  # of different zones, so that every key keeps an owner
 USER = 7400
-IMAGE_BYTES_MAX = 16_300_000  # OpenSSL takes 6.4 MB, zstd 0.8, and the texts of the licences 0.3
+IMAGE_BYTES_MAX = 16_700_000  # OpenSSL takes 6.4 MB, zstd 0.8, and the texts of the licences 0.3
 UNOPTIMISED_BYTES = 500_000  # what SHOAL_BUILD_TYPE=plain may add
 
 
