@@ -250,14 +250,16 @@ static bool token_allows(struct requests *requests, struct client *client,
 }
 
 /* What counts toward the connection's limit. Each step is a request here, and another at its
- * proposer. That estimate must not let one transaction pause its connection, because the client's
- * pings would then go unanswered, and it would take this node for dead. */
+ * proposer. A paused connection answers no ping, so its client would take this node for dead. The
+ * estimate therefore lets one transaction pause it only if a second would not fit into memory. */
 static uint64_t charge_of(const struct env *env, const struct transaction *txn,
                           const struct client *client)
 {
     const uint64_t steps = txn->block.size + txn->count * sizeof(struct request);
     const uint64_t all = txn->block.size + 2 * steps + (txn->reads ? client->expected[false] : 0);
 
+    if (2 * all > inflight_share(&env->config, INFLIGHT_TRANSACTIONS))
+        return all;
     return MAX((uint64_t)txn->block.size, MIN(all, env->config.client_bytes_max / 2));
 }
 
