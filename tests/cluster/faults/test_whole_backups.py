@@ -140,7 +140,8 @@ def test_a_backup_is_whole_after_an_interrupted_run(cluster):
     pages, proxy.edit = itertools.count(), interrupt
     with transferring(a, b):
         with subprocess.Popen([SHOAL, 'backup', backups.path, '--node', proxy.address, '--no-route'],
-                              stderr=subprocess.PIPE, env=environment()) as tool:
+                              stderr=subprocess.PIPE, env=environment(),
+                              preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)) as tool:
             assert b'the next one goes on' in tool.stderr.read()
         assert take_whole(backups)['number'] == 1
 
