@@ -51,7 +51,8 @@ SEARCHES = {
     'race condition': 'use/registers', 'lost update': 'use/registers', 'read-modify-write': 'use/registers',
     'multi-key': 'use/transactions', 'prevent overselling': 'use/transactions', 'webhook': 'use/recipes',
     'two-phase commit': 'use/transactions', 'dead letter queue': 'use/recipes', 'foreign key': 'use/indexes',
-    'GDPR': 'operate/erasing'}
+    'GDPR': 'operate/erasing', 'rollback': 'use/transactions', 'saga': 'use/transactions',
+    'soft delete': 'use/coming-from', 'rename a key': 'use/coming-from'}
 RESULTS = "[...document.querySelectorAll('.md-search-result__item > a:first-child')].map((a) => a.pathname)"
 DRAWN = "document.querySelectorAll('.diagram > svg:has(.node, .actor)').length"
 # The whole query arrives at once, so that no result belongs to a part of it.
