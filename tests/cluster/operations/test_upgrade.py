@@ -43,6 +43,7 @@ HOUR_MS = 3600000
 EVERY_OWNER = {'r': 'all', 'pr': 'all', 'sloppy': False}
 FEATURE_H = last_release.ROOT / 'node/base/feature.h'
 FEATURES = set(re.findall(r'\[FEATURE_\w+\] = "(\w+)"', FEATURE_H.read_text()))
+EARLY_FEATURES = FEATURES - {'indexes', 'transactions'}  # what a cluster with 0.6 or 0.7 can have
 
 
 def releases(*older):
@@ -443,7 +444,7 @@ def test_a_busy_register_works_beside_a_node_that_takes_no_deltas(cluster):
         return patiently(node.call, 'register_add', 'b', 'sold', 1, options, despite='unavailable')['value']
 
     nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'], old=V0_7)
-    wait_features(nodes, FEATURES - {'indexes'})
+    wait_features(nodes, EARLY_FEATURES)
     ids = []
     for away, count in (None, 150), *((node, 10) for node in nodes):
         wait_voting(nodes)
@@ -782,7 +783,7 @@ def test_a_node_without_consistency_levels_never_serves_a_weaker_one(cluster):
         node.program = old_tree(V0_6) / 'build' / last_release.SHOALD
     for node in nodes:
         node.start()
-    wait_features(nodes, FEATURES - {'indexes'})
+    wait_features(nodes, EARLY_FEATURES)
     wait_whole(nodes)
     keys = {any(owner['name'] == new.name for owner in new.call('locate', 'b', key)['owners']): key
             for key in map(str, range(200))}
