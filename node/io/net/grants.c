@@ -136,9 +136,12 @@ void connections_give_grants(struct connections *set)
         struct connection *connection = connection_find(set, waiting->at[at]);
 
         if (connection && connection->state == CONNECTION_OPEN) {
-            if (!has_room(set, connection))
-                return;
-            grant(connection);
+            /* The rest of its last read may have brought the bytes that it has asked for. */
+            if (connection->input.need > connection->input.kept.size) {
+                if (!has_room(set, connection))
+                    return;
+                grant(connection);
+            }
             connection_count_kept(connection);
             id_list_add(&set->late, connection->id);
             set->grants++;

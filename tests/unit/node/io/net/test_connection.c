@@ -553,6 +553,31 @@ static void test_a_message_must_not_take_for_ever(void **state)
     assert_int_equal(fixture->error, ETIMEDOUT);
 }
 
+/* The second read first tells the message's size, so that the connection must wait for a grant.
+ * The same read then brings all the bytes that the grant would be for. */
+static void test_a_message_may_arrive_while_it_waits_for_its_grant(void **state)
+{
+    static const uint8_t content[64 << 10];
+    struct fixture *fixture = *state;
+    struct buffer frame = {0};
+
+    frame_append(&frame, bytes_of(content, sizeof(content)));
+    fixture->set.intake = 0;
+    connection_receive(fixture->connection, bytes_of(frame.data, 1));
+    connection_receive(fixture->connection, bytes_of(frame.data + 1, frame.size - 1));
+    buffer_fini(&frame);
+    assert_int_equal(fixture->set.waiting.count, 1);
+
+    fixture->set.intake = UINT64_MAX;
+    turn(fixture);
+    turn(fixture);
+    assert_int_equal(fixture->heard.size, sizeof(content));
+    assert_int_equal(fixture->set.granted, 0);
+    say(fixture, "next");
+    turn(fixture);
+    assert_int_equal(fixture->messages, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -576,6 +601,7 @@ int main(void)
         TEST(test_ends_once_even_among_its_own_messages),
         TEST(test_an_id_is_never_used_again),
         TEST(test_a_message_must_not_take_for_ever),
+        TEST(test_a_message_may_arrive_while_it_waits_for_its_grant),
 #undef TEST
     };
 
