@@ -41,6 +41,11 @@ def open_accounts(cluster, names='abc', **settings):
     return nodes
 
 
+def wait_counting(node):
+    """A node that has just started takes part in no watch, which would mark a backup too."""
+    wait_until('its loops count', lambda: node.call('touched', [[], b'', 0])['state'] <= BUSY)
+
+
 def backup_advice(node):
     return [each['text'] for each in node.status()['advice'] if each['about'] == 'backup']
 
@@ -197,7 +202,7 @@ def test_a_backup_takes_the_values_from_its_own_region(cluster):
     ({'state': LOST}, 'nodes have restarted')])
 def test_a_backup_that_never_gets_a_quiet_answer_is_marked(cluster, edit, cause):
     a, = open_accounts(cluster, 'a')
-    wait_until('its loops count', lambda: a.call('touched', [[], b'', 0])['state'] <= BUSY)
+    wait_counting(a)
     proxy, backups = through_proxy(cluster, a)
     proxy.edit = lambda result: 'hold_ms' in result and proxy.heard('touched')[-1][0][1] and result.update(
         edit, hold_ms=1)
@@ -240,6 +245,7 @@ def test_a_round_of_more_than_a_minute_is_no_reason_for_a_mark(cluster):
 
 def test_a_backup_that_may_lack_registers_has_both_marks(cluster):
     a, = open_accounts(cluster, 'a')
+    wait_counting(a)
     proxy, backups = through_proxy(cluster, a)
     proxy.edit = lambda result: is_page(result) and result.update(incomplete='too few owners vote')
     taken = backups.take('--retry-seconds', '0', code=3)
