@@ -188,6 +188,9 @@ def test_a_limited_token_learns_nothing_of_other_buckets(cluster):
             '"carts.", "sessions."\n') in backups.run('backup').stderr
     assert 'some buckets only' in backups.run('restore', '--plan').stderr
     backups.refuses('is not for this bucket', 'backup', 'carts.a', twin)
+    with tokens.connect(a, 'app') as client:
+        refused('unauthorized', 'is not for this bucket', client.call, 'changes',
+                [['carts.a', twin], wholes[0], b'', False])
     assert backups.take('carts.a')['keys'] == 499
     assert Backups(cluster, a, '--token-file', tokens.file('reader')).take_exact()['keys'] == 1499
     for ranges, sums in (b'', b''), (wholes[0] + wholes[1], b''), (wholes[0], b'x'), (7, b''):
