@@ -11,7 +11,7 @@ import pytest
 from harness import redis_port
 from harness.backups import Backups
 from harness.client_rules import CLIENTS, execute
-from harness.cluster import REQUEST_TIMEOUT_MS, mounted, refused, wait_until, wait_voting
+from harness.cluster import REQUEST_TIMEOUT_MS, mounted, refused, wait_until, wait_voting, wait_whole
 from harness.exports import tool
 from harness.python_client import shoal
 
@@ -145,13 +145,14 @@ def test_drops_delete_what_they_can_and_then_fail_if_too_few_owners_vote(cluster
         owners = c.call('locate', bucket, key, {'registers': True})['owners']
         return not {'a', 'b'} <= {owner['name'] for owner in owners}
 
-    nodes = a, b, c, _ = cluster.start('abcd', partitions=16)
+    nodes = a, b, c, d = cluster.start('abcd', partitions=16)
     wait_voting(nodes)
     names = [(bucket, f'k{i}') for bucket in ('python', 'js', 'redis') for i in range(30)
              if is_healthy(bucket, f'k{i}')]
     for name in names:
         c.call('register_put', *name, 'v')
     take_votes_away(a, b, c)
+    wait_whole([b, c, d])  # The libraries may ask any of them.
     with shoal.Client(c.address, timeout_ms=REQUEST_TIMEOUT_MS) as db:
         with pytest.raises(shoal.Unavailable, match='may have missed registers, because too few') as raised:
             db.registers.drop('python', limit=1)

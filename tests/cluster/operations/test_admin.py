@@ -192,9 +192,7 @@ def test_strangers_at_the_admin_port_do_no_harm(cluster):
 
 def test_a_port_that_was_asked_for_is_had_or_the_node_says_why(cluster):
     nodes = with_admin(cluster, 'a')
-    with socket.socket() as taken:
-        taken.bind(('127.0.0.1', nodes[0].admin_port))
-        taken.listen()
+    with socket.create_server(('127.0.0.1', nodes[0].admin_port)):
         nodes[0].start()
         assert nodes[0].wait_ended() != 0
         assert 'listen_admin' in nodes[0].log_end() and 'in use' in nodes[0].log_end()

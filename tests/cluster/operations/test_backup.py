@@ -134,7 +134,7 @@ def test_registers_without_a_value_are_saved_only_if_they_were_written(cluster, 
     wait_voting([node.start() for node in nodes])
     if owners_differ:  # The backup must then settle each register with a get.
         disk.no_space = errno.ENOSPC
-        a.call('put', 'other', 'k', 'v')
+        call_all(a, [('put', 'other', f'k{i}', 'v') for i in range(200)])  # some for each of c's loops
         wait_until('c notices', lambda: 'disk-space-low' in c.log())
     a.call('register_put', 'b', 'empty', '')
     a.call('register_put', 'b', 'expired', 'v', {'ttl_ms': 1})
