@@ -297,6 +297,10 @@ static void note_removals(struct sim_cluster *cluster, const struct changes *cha
         const bool is_automatic = change->kind == CHANGE_REMOVE && change->value != 0;
         unsigned machine;
 
+        /* An operator has cancelled the removal. The checkers have written the member off already,
+         * so the operator must now remove it, like any lost member. */
+        if (change->kind == CHANGE_KEEP && index >= 0)
+            cluster->membership.awaited &= ~(1U << machine_of(cluster, change->id));
         if (!changes_remove_at(changes, i) ||
             (is_automatic && index >= 0 && latest->from->members[index].rev > number))
             continue;
