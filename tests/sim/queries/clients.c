@@ -70,10 +70,17 @@ static uint64_t draw(struct sim_cluster *cluster, uint64_t limit)
 
 /* --- walks --- */
 
+/* The nodes of a region that is being removed refuse all requests, so their clients move. */
+static bool stays_at_its_node(const struct sim_cluster *cluster, const struct walk *walk)
+{
+    return walk->node >= 0 &&
+           !(cluster->regions.leaving >> cluster->driver.machines[walk->node].site & 1);
+}
+
 static void ask_page(struct sim_cluster *cluster, struct querier *querier)
 {
     struct walk *walk = &querier->walk;
-    const unsigned node = walk->node >= 0
+    const unsigned node = stays_at_its_node(cluster, walk)
                               ? (unsigned)walk->node
                               : driver_pick(&cluster->queries.prng, cluster->workload.targets);
     struct rpc_request request = {.method = RPC_SCAN,
