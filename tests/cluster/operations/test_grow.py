@@ -61,7 +61,7 @@ def test_lost_members_are_replaced_or_given_up_and_cannot_return(cluster):
         said, whole = command(first, 'status'), command(first, 'status --verbose')
         assert said.partition('replicas of  ')[0].count('\n  c ') == 1, said
         assert all(word in whole and word not in said for word in ('digest', '  epoch  ')), (said, whole)
-        assert 'd is running' in command(first, 'remove d --lost', code=2)
+        wait_until('c has caught up', lambda: 'd is running' in command(first, 'remove d --lost', code=2))
         lost.stop()
         wait_away(first, 'd')
         assert '--lost' in command(first, 'remove d', code=2)
