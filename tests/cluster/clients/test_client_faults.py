@@ -192,6 +192,24 @@ def test_silently_dropped_connections_cost_one_failover(cluster):
         assert lost.count('put') <= 3 <= len(lost), lost
 
 
+def test_a_write_that_the_node_reads_too_late_ends_with_timeout(cluster):
+    """With a timeout of 1 ms, the rounded deadline has often passed when the node reads the write, so it
+    answers `not_ready`."""
+    def code_of_put(db):
+        try:
+            db.put('b', random.randbytes(8), 'v', timeout_ms=1)
+        except Exception as error:
+            return error.code
+        return 'ok'
+
+    node, = cluster.start('a', loops=1)
+    for connect in shoal.Client, AsyncClient, NodeClient:
+        with connect(node.address) as db:
+            db.put('b', 'k', 'v')
+            codes = {code_of_put(db) for _ in range(200)}
+        assert 'timeout' in codes and 'not_ready' not in codes, (connect, codes)
+
+
 NODE_EXITS = """
 import { Client } from '%s/node/lib/client.js';
 const db = new Client(process.argv[1]);
