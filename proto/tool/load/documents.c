@@ -358,6 +358,17 @@ enum document_result documents_convert(struct documents *documents, const struct
 
 /* --- advice --- */
 
+void documents_print_names(const struct documents *documents)
+{
+    (void)fputs("the header names the columns", stderr);
+    for (size_t i = 0; i < MIN(documents->named, (size_t)ADVISED_MAX); i++) {
+        const char *name = documents->columns[i].name;
+
+        (void)fprintf(stderr, " '%s'", name ? excerpt_of_name(name).text : "");
+    }
+    (void)fputs(documents->named > ADVISED_MAX ? " and so on\n" : "\n", stderr);
+}
+
 /* Whether a command can show the whole name. */
 static bool is_printable(const char *name)
 {
@@ -376,7 +387,7 @@ static void advise_numbers(const struct documents *documents, size_t key_column)
             continue;
         if (count++ == 0) {
             (void)fputs("shoal: some columns of digits are stored as strings; to query them as "
-                        "numbers, load the file again with",
+                        "numbers, load the file again and add",
                         stderr);
         }
         if (count <= ADVISED_MAX)

@@ -45,6 +45,10 @@ enum document_result { DOCUMENT_MADE, DOCUMENT_FAULTY_ROW, DOCUMENT_FAULTY_FILE 
 enum document_result documents_convert(struct documents *documents, const struct cells *cells,
                                        uint64_t line, struct buffer *json);
 
+/* Shows the first names on standard error, because a title or a row of data can pass for a header.
+ */
+void documents_print_names(const struct documents *documents);
+
 /* Tells on standard error of columns that a query may miss, because they hold numbers as strings
  * or have a special character in their name, and of numbers that may be misread. `key_column`
  * counts from 1. */

@@ -76,8 +76,10 @@ static uint64_t rows_done(const struct load *load)
     return load->stored + load->replaced + load->failed;
 }
 
-static void print_key_source(const struct dialect *dialect, const struct row *first)
+static void print_key_source(const struct rows *rows, const struct row *first)
 {
+    const struct dialect *dialect = &rows->dialect;
+
     (void)fprintf(stderr, "format %s; the key is ", dialect_format_name(dialect->format));
     if (dialect->format == FORMAT_JSONL) {
         (void)fprintf(stderr, "the member '%s'", dialect->key_name);
@@ -91,6 +93,8 @@ static void print_key_source(const struct dialect *dialect, const struct row *fi
         stderr, "; the first key is '%.*s'%s\n", (int)first->key.size,
         (const char *)first->key.data,
         dialect->header || dialect->format == FORMAT_JSONL ? "" : " (--header skips that row)");
+    if (dialect->as_json)
+        documents_print_names(&rows->documents);
 }
 
 static void print_titles(const struct rows *rows)
@@ -155,7 +159,7 @@ static bool read_batch(struct load *load)
             continue;
         }
         if (rows_done(load) + load->batch_count == 0 && !load->tool->arguments.json)
-            print_key_source(&load->rows.dialect, row);
+            print_key_source(&load->rows, row);
         load->batch[load->batch_count] = entry_new(load, row);
         load->batch_count++;
         size += row->key.size + row->value.size;
@@ -376,8 +380,9 @@ static void print_query_advice(const struct load *load)
     if (dialect->as_json)
         documents_print_advice(&load->rows.documents, dialect->column);
     else if (is_table && dialect->delimiter != '\n')
-        tool_complain("the rows are stored as text, but indexes read only JSON objects; to query "
-                      "the columns, load the file with --as-json");
+        tool_complain(
+            "the rows are stored as text, but indexes read only JSON objects; to query "
+            "the columns, load the file with --as-json, which needs a header with their names");
 }
 
 static void report_json(const struct load *load, double seconds, bool complete)

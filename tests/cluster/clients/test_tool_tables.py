@@ -158,12 +158,17 @@ def test_a_table_that_cannot_give_the_right_objects_is_refused_with_the_cause(ta
     assert tables.values() == {'Peru': '{"land":"Peru","2025":"1"}'}
 
 
+def test_a_row_that_is_taken_for_the_header_is_shown(tables):
+    said = tables.load('ann@example.org,Oslo\nbob@example.org,Lima\n', '--as-json')
+    assert "the header names the columns 'ann@example.org' 'Oslo'\n" in said
+
+
 def test_the_advice_after_a_load_leads_to_a_query_that_finds_the_rows(tables):
     table = PEOPLE.replace('age', 'Age (y.)')
     for flags in '', '--json':
-        assert tables.load(table, f'--key email {flags}').endswith('load the file with --as-json\n')
+        assert 'the file with --as-json, which needs a header' in tables.load(table, f'--key email {flags}')
     assert tables.values()['ann'] == 'ann,Oslo,0150,31'
-    advice = re.search('load the file again with (.*)', tables.load(table, '--as-json'))[1]
+    advice = re.search('load the file again and add (.*)', tables.load(table, '--as-json'))[1]
     assert advice == "--number 'Age (y.)'"
     said = tables.load(table, f'--as-json {advice}')
     assert '--number' not in said and 'write a backslash before each .' in said
