@@ -71,15 +71,17 @@ static const char *find_meant(const struct indexed *indexed, const struct index_
     return closest;
 }
 
-/* Whether the field is written like a descending order in Django or SQL. */
+/* Whether the field is written with a direction, as in Django or SQL. */
 static bool has_direction(const struct indexed *indexed, const struct index_field *order_by)
 {
+    static const char *const endings[] = {" asc", " ASC", " desc", " DESC"};
     const struct name name = name_of(order_by);
     const char *last_word = strrchr(name.text, ' ');
-    const bool ends_with_desc =
-        last_word && (strcmp(last_word, " desc") == 0 || strcmp(last_word, " DESC") == 0);
+    bool has_one = name.text[0] == '-';
 
-    return (name.text[0] == '-' || ends_with_desc) && !is_indexed(indexed, name.text);
+    for (unsigned i = 0; last_word && i < ARRAY_SIZE(endings); i++)
+        has_one |= strcmp(last_word, endings[i]) == 0;
+    return has_one && !is_indexed(indexed, name.text);
 }
 
 static void write_advice(const struct indexed *indexed, const struct query_text *text,
@@ -92,7 +94,7 @@ static void write_advice(const struct indexed *indexed, const struct query_text 
 
     if (count > text->equalities && has_direction(indexed, &asked[text->equalities])) {
         (void)snprintf(ret_advice, RPC_MESSAGE_SIZE_MAX,
-                       "for a descending order, name only the field, and add the option reverse");
+                       "name only the field; for a descending order, add the option reverse");
         return;
     }
     for (unsigned i = 0; i < count && !meant; i++)
