@@ -39,7 +39,8 @@ static json_t *summarise_bucket(const struct tool *tool, const json_t *indexes, 
     json_t *fields;
 
     if (!base64_decode(bucket, &name) ||
-        !sample_take(tool, shoal_view(name.data, name.size), &sample) || sample.all.count == 0)
+        !sample_take(tool, shoal_view(name.data, name.size), SAMPLE_FULL, &sample) ||
+        sample.all.count == 0)
         return NULL;
     fields = json_object();
     JSON_EACH (index, indexes) {

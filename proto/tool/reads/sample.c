@@ -7,13 +7,15 @@
 /* --- taking the sample --- */
 
 static bool submit_list(const struct tool *tool, struct shoal_bytes bucket, uint32_t kind,
-                        uint64_t *ret_id)
+                        enum sample_size size, uint64_t *ret_id)
 {
     struct shoal_request list = {
         .method = SHOAL_LIST, .bucket = bucket, .options = tool->arguments.options, .once = true};
 
     list.options.set &= SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R;
-    list.options.set |= kind | SHOAL_OPTION_RETURN_BODY | SHOAL_OPTION_TIMEOUT_MS;
+    list.options.set |=
+        kind | SHOAL_OPTION_RETURN_BODY | SHOAL_OPTION_TIMEOUT_MS | SHOAL_OPTION_LIMIT;
+    list.options.n = size;
     list.options.return_body = true;
     list.options.timeout_ms = SAMPLE_MS;
     return shoal_submit(tool->shoal, &list, ret_id) == 0;
@@ -52,15 +54,16 @@ static bool take_page(struct sample *sample, const struct shoal_reply *reply, si
     return true;
 }
 
-bool sample_take(const struct tool *tool, struct shoal_bytes bucket, struct sample *ret_sample)
+bool sample_take(const struct tool *tool, struct shoal_bytes bucket, enum sample_size size,
+                 struct sample *ret_sample)
 {
     const uint64_t until_us = shoal_now_us() + SAMPLE_MS * UINT64_C(1000);
     struct values *plain = &ret_sample->plain, *registers = &ret_sample->registers;
     uint64_t plain_id, registers_id;
 
     ret_sample->is_whole = true;
-    if (!submit_list(tool, bucket, 0, &plain_id) ||
-        !submit_list(tool, bucket, SHOAL_OPTION_REGISTERS, &registers_id) ||
+    if (!submit_list(tool, bucket, 0, size, &plain_id) ||
+        !submit_list(tool, bucket, SHOAL_OPTION_REGISTERS, size, &registers_id) ||
         !await(tool->shoal, plain_id, until_us, &ret_sample->replies[0]) ||
         !await(tool->shoal, registers_id, until_us, &ret_sample->replies[1]) ||
         !take_page(ret_sample, &ret_sample->replies[0], &plain->count) ||
@@ -77,6 +80,7 @@ void sample_fini(struct sample *sample)
     shoal_reply_fini(&sample->replies[0]);
     shoal_reply_fini(&sample->replies[1]);
     buffer_fini(&sample->views);
+    *sample = (struct sample){0};
 }
 
 /* --- the types of a field --- */

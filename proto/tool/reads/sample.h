@@ -11,6 +11,8 @@
 
 enum { SAMPLE_MS = 200 };
 
+enum sample_size { SAMPLE_SMALL = 10, SAMPLE_FULL = 1000 }; /* the most keys of each kind */
+
 struct values {
     const struct bytes *at;
     size_t count;
@@ -26,8 +28,8 @@ struct sample {
 /* Returns false, and prints nothing, if a listing is refused or takes longer than SAMPLE_MS.
  * `ret_sample` must be all zeroes, and needs sample_fini either way. */
 MUST_CHECK bool sample_take(const struct tool *tool, struct shoal_bytes bucket,
-                            struct sample *ret_sample);
-void sample_fini(struct sample *sample);
+                            enum sample_size size, struct sample *ret_sample);
+void sample_fini(struct sample *sample); /* leaves it all zeroes */
 
 size_t sample_count_objects(struct values values);
 

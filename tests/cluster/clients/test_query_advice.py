@@ -149,6 +149,21 @@ def test_a_correct_query_without_matches_is_silent(cluster: Cluster) -> None:
     assert found(node, where(n=1), 'empty') == [] and run(node, f'scan empty {where(n=1)}').stderr == ''
 
 
+def test_a_full_page_of_values_is_fetched_only_after_a_likely_mistake(cluster: Cluster) -> None:
+    node = start(cluster, 'region', 'area', 'isles')
+    node.call('put_many', 'b', [[f'k{i}', '{"region": "Europe", "area": 1}'] for i in range(500)])
+
+    def limits(query: str) -> set[int]:
+        proxy = Proxy(node)
+        done = run(proxy, f'scan b {query} --json --no-route')
+        assert (done.returncode, done.stdout, done.stderr) == (0, '', ''), query
+        return {options['limit'] for *_, options in proxy.heard('list')}
+
+    assert limits(where(region='Asia')) <= {10}
+    wait_until('a rare field is looked for in a full page', lambda: limits(where(isles=1)) == {10, 1000})
+    expect_hint(node, where(area='1'), 'in a sample of 502 values')
+
+
 def test_the_list_shows_what_a_sample_has_in_each_field(cluster: Cluster) -> None:
     node = start(cluster, 'area isles', 'Region', 'name.common', 'nothing king', 'tags capital',
                  "'lakes[].id'")
@@ -197,6 +212,7 @@ def test_the_advice_of_a_refusal_leads_to_the_documents(cluster: Cluster) -> Non
             ('--order-by Area', 'if no name is misspelt: shoal index b Area', '--order-by area', 'fiji peru'),
             ('--order-by=-area', 'add the option reverse\n', '--order-by area --reverse', 'peru fiji'),
             ("--order-by 'area DESC'", 'add the option reverse\n', '--order-by area --reverse', 'peru fiji'),
+            ("--order-by 'area ASC'", 'name only the field;', '--order-by area', 'fiji peru'),
             (where(tags='andes'), 'write [] behind', '''--where '{"tags[]": "andes"}' ''', 'peru'),
             (where(tags=['andes']), 'one of its elements', where(tags='andes'), 'peru'),
             (where(tags='andes') + ' --order-by area', "b 'tags[]' area\n",
