@@ -183,6 +183,8 @@ int rpc_item_decode(struct reader *items, enum rpc_method method, unsigned index
     fault = check_combination(given);
     if (fault)
         return rpc_refuse(why, RPC_BAD_REQUEST, "item %u %s", index, fault);
+    if (write->min > write->max)
+        return rpc_refuse(why, RPC_BAD_REQUEST, "'min' of item %u is more than its 'max'", index);
     write->action = action_of(given);
     write->keep_ttl = given & 1 << FIELD_KEEP_TTL;
     if (given & CONDITIONS)
