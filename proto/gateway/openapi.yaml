@@ -425,7 +425,7 @@ paths:
         It may have 100 items with 4 MiB in all, each for another register. Later releases may allow more. An
         Idempotency-Key covers all items, in their order. A conflict has the `index` of the first item that fails,
         and the `version` of its register.
-      parameters: [*base64, *timeout, *once]
+      parameters: [*timeout, *once]
       requestBody:
         required: true
         content:
@@ -446,7 +446,7 @@ paths:
       operationId: snapshot
       summary: Reads several registers of any buckets at one moment. It writes nothing.
       description: It may name 100 different registers, whose values have 16 MiB in all. Later releases may allow more.
-      parameters: [*base64, *timeout]
+      parameters: [*timeout]
       requestBody:
         required: true
         content:

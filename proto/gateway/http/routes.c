@@ -259,6 +259,9 @@ static bool read_names(struct http_request *request, const struct route *route, 
     const bool has_key = !http_words_contain(without_key, bytes_of_string(route->collection));
 
     if (route->handler == http_commit || route->handler == http_snapshot) {
+        if (request->options.base64)
+            return HTTP_BAD(request,
+                            "base64 does not apply here; write such a name as {\"base64\": ...}");
         return path.size == 0 ||
                HTTP_BAD(request, "the path is /v1/%s; each item names its own bucket",
                         route->collection);

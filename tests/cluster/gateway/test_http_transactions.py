@@ -107,9 +107,15 @@ FAULTY_ITEMS = [
     (item('k', put='v', delete=True), 'only one'), (item('k', put='v', min=0), "only with 'add'"),
     (item('k', if_match=7, if_exists=True), 'only one'), (item('k'), 'needs a change'),
     (item('k', put='v', keep_ttl=True, ttl_ms=0), 'keep_ttl'), ({'key': 'k', 'put': 'v'}, 'bucket'),
-    (item('', put='v'), 'key'), (None, 'object'),
+    (item('k', add=1, min=5, max=1), "more than its 'max'"), (item('', put='v'), 'key'), (None, 'object'),
     # Only a node finds these.
     (item('first', delete=True), 'same register'), (item('text', add=1), 'item 1')]
+
+
+def test_the_parameter_base64_is_refused_because_it_would_decode_no_name(cluster: Cluster) -> None:
+    _, http = start(cluster)
+    for command, sent in ('commit', item('aw', put='v')), ('snapshot', item('aw')):
+        assert '{"base64": ...}' in http(400, 'POST', f'/v1/{command}?base64=true', body(sent)).json['message']
 
 
 def test_faulty_json_is_refused_with_its_cause(cluster: Cluster) -> None:
