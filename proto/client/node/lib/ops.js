@@ -90,10 +90,12 @@ export const op = Object.freeze({
   },
 
   /** @param {unknown} bucket @param {Data} key @param {number | bigint} [amount] @param {Options} [options] */
-  add(bucket, key, amount = 1, options = undefined) {
+  add(bucket, key, amount, options) {
     checkCount('op.add', [...arguments], 4);
     const name = named(bucket, key);
-    return name.with({ add: toInt64('amount', amount), ...fieldsOf('op_add', name.handle, options) });
+    // An amount that is given, but undefined, is probably a misspelt property, and must not count as 1.
+    const add = toInt64('amount', arguments.length < 3 ? 1 : amount);
+    return name.with({ add, ...fieldsOf('op_add', name.handle, options) });
   },
 
   /** @param {unknown} bucket @param {Data} key @param {Options} [options] */

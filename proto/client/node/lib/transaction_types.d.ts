@@ -54,7 +54,7 @@ export const op: {
    * Adds to a register that holds decimal digits, by default 1. A sum below `min` or above `max` is a {@link Conflict}.
    * It needs no read, so on a busy register it succeeds where a put with `ifMatch` would have to try again.
    */
-  add(bucket: RegisterBucket, key: Data, amount?: number | bigint, options?: OpAddOptions): Op;
+  add(bucket: RegisterBucket, key: Data, ...rest: [] | [amount: number | bigint, options?: OpAddOptions]): Op;
   /** Removes a register's value. Without a condition, it also succeeds if there is none. */
   delete(bucket: RegisterBucket, key: Data, options?: OpDeleteOptions): Op;
   /**
