@@ -21,7 +21,8 @@ import (
 // transactions never causes a conflict, but can end in [ErrTimeout].
 //
 // A commit takes effect at most once, however often the client repeats it. After an error that matches
-// [ErrMayApply], either all ops are applied or none. Commit takes [Timeout], [RequestID] and [Retry].
+// [ErrMayApply], either all ops are applied or none. Commit takes [Timeout], [RequestID] and [Retry]. To
+// repeat it yourself, send the same ops with the same RequestID, which here implies Retry.
 //
 // All nodes must run Shoal 0.15 or later. Until they do, transactions fail with [ErrUnavailable].
 func (c *Client) Commit(ctx context.Context, ops []Op, opts ...Option) error {
@@ -30,6 +31,8 @@ func (c *Client) Commit(ctx context.Context, ops []Op, opts ...Option) error {
 		_, err = c.placesOf(ops, "op")
 	}
 	if err == nil && len(ops) > 0 {
+		// Without Retry, an op can conflict with the effect of the first attempt.
+		whole.mayApply = whole.options.has(optRequestID)
 		err = whole.commit(ops)
 		if index := err.itemIndex(len(ops)); index >= 0 {
 			err = err.ofItem("op", index)

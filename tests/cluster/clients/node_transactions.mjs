@@ -27,7 +27,8 @@ async function ops() {
     [[5, seen[0].expiresMs], [0, undefined], [null, undefined]]);
   const requestId = Buffer.alloc(16, 7);
   requestId.writeUIntBE(db.unixMs(), 0, 6);
-  for (const retry of [false, true]) await db.commit([op.add('b', 'n'), op.add('b', 'm')], { requestId, retry });
+  const once = [op.add('b', 'm', 1, { max: 1 }), op.add('b', 'n')];
+  for (const retry of [false, false, true]) await db.commit(once, { requestId, retry });
   equal(await texts('n', 'm'), ['2', '1']);
 }
 

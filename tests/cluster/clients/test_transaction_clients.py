@@ -46,8 +46,8 @@ def check_ops(db, other, users):
     assert [(each.value, each.expires_ms) for each in after] == [
         (5, seen[0].expires_ms), (0, None), (None, None)]
     request_id = other.unix_ms().to_bytes(6, 'big') + os.urandom(10)
-    for retry in False, True:
-        db.commit([op.add('b', 'n'), op.add('b', 'm')], request_id=request_id, retry=retry)
+    for retry in False, False, True:
+        db.commit([op.add('b', 'm', max=1), op.add('b', 'n')], request_id=request_id, retry=retry)
     assert values(db, 'n', 'm') == [b'2', b'1']
     sent_on = pickle.loads(pickle.dumps(fails('Conflict', '', db.commit, [op.add(users, 'count', max=0)])))
     assert (sent_on.index, sent_on.op.key, sent_on.version) == (0, b'count', after[1].version)
@@ -144,6 +144,19 @@ def test_pythons_calls(cluster, patient_clients, kind):
 def test_the_calls_of_node_js(cluster, patient_clients):
     node, = cluster.start('a', n_max=1)
     execute(cluster.directory, 'node', SCRIPT, 'calls', node.address)
+
+
+def test_a_follower_that_commits_only_what_is_missing_comes_to_rest(cluster):
+    node, = cluster.start('a', n_max=1)
+    with shoal.Client(node.address, timeout_ms=20_000) as db:
+        for key in 'abc':
+            db.registers.put('orders', key, key)
+        changes = (change for batch in db.registers.follow('orders', wait_ms=500) for change in batch.changes)
+        for count, change in enumerate(changes):
+            assert count < 30
+            db.transact([('orders', change.key), ('copies', change.key)],
+                        lambda order, copy: [] if copy == order else [op.put('copies', change.key, order)])
+        assert [db.registers.get('copies', key).value for key in 'abc'] == [b'a', b'b', b'c']
 
 
 def test_typescript_knows_the_type_of_each_value(tmp_path):

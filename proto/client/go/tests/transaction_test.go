@@ -106,10 +106,15 @@ func TestACommitThatTheProgramRepeatsCountsOnce(t *testing.T) {
 	s := newShop(t)
 	id := [16]byte{15: 1}
 	binary.BigEndian.PutUint64(id[:], uint64(time.Now().UnixMilli())<<16)
-	both := ops{shoal.OpAdd(s.stock, "jam", -1), shoal.OpAdd(s.orders, "jam", 1)}
+	both := ops{shoal.OpAdd(s.orders, "jam", 1, shoal.Max(1)), shoal.OpAdd(s.stock, "jam", -1, shoal.Min(-1))}
+	check(s.db.Commit(ctx, both, shoal.RequestID(id), patient))
 	check(s.db.Commit(ctx, both, shoal.RequestID(id), patient))
 	check(s.db.Commit(ctx, both, shoal.RequestID(id), shoal.Retry(), patient))
 	same(t, s.values(s.stock.Named("jam"), s.orders.Named("jam")), "-1 1")
+	id[15]++
+	refused := s.db.Commit(ctx, both, shoal.RequestID(id), patient)
+	is(t, refused, shoal.ErrConflict)
+	same(t, errors.Is(refused, shoal.ErrMayApply), false)
 }
 
 func TestMistakenTransactionsChangeNothing(t *testing.T) {

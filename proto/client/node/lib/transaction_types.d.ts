@@ -4,7 +4,7 @@ import type {
   BucketRegisters, Client, Conflict, Data, RegisterAddOptions, RegisterPutOptions, RepeatOptions, TimeoutOptions,
 } from '../index.js';
 
-/** The timeout of a commit, and how to repeat it. `retry` needs the `requestId` of the first attempt. */
+/** The timeout of a commit, and how to repeat it: with the same ops and the same `requestId`, which implies `retry`. */
 export type CommitOptions = TimeoutOptions & RepeatOptions;
 /** The condition of `op.check`, which needs exactly one. */
 export type OpCheckOptions = Pick<RegisterPutOptions, 'ifMatch' | 'ifAbsent' | 'ifExists'>;

@@ -103,6 +103,7 @@ export class Transactions {
     const [ops, own] = [toOps(given, 'commit takes'), literal(KNOWN.register_commit, options)];
     if (own.retry && !own.requestId) throw errorOf('bad_request', 'retry needs a requestId');
     const checked = protocolOptions('register_commit', own);
+    if (checked.request_id) checked.retry = true; // without it, an op can conflict with the effect of the first attempt
     try {
       if (ops.length > 0) await this.#send('register_commit', ops, checked, () => undefined);
     } catch (error) {

@@ -54,6 +54,8 @@ def snapshot(client: BaseClient, names: Iterable[RegisterName], given: Given) ->
 
 def commit(client: BaseClient, given_ops: Iterable[Op], given: Given) -> Steps[None]:
     ops, options = to_ops(given_ops, 'commit takes'), check_options('register_commit', given)
+    if 'request_id' in options:  # Without `retry`, an op can conflict with the effect of the first attempt.
+        options['retry'] = True
     try:
         if ops:
             yield _request(client, 'register_commit', ops, options)
