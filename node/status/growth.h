@@ -4,6 +4,7 @@
  * every new key uses some of it up. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Two samples of a growing number. All zeroes means that nothing is measured yet. */
@@ -32,4 +33,5 @@ struct forecaster {
     uint64_t connected_ms;   /* when all regions last answered */
     /* The number of regions that are away, divided by the number that answer. */
     double share_away;
+    bool is_filling; /* The loop fetches whole partitions, whose keys `waiting` leaves out. */
 };

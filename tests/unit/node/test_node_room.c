@@ -4,6 +4,7 @@
 #include "node/machine.h"
 #include "node/status/status.h"
 #include "proto/base/memory.h"
+#include "proto/msgpack/write.h"
 #include "tests/unit/support/node_fixture.h"
 
 #include <stdio.h>
@@ -371,6 +372,28 @@ static void test_during_a_copy_only_the_keys_of_clients_count_as_new(void **stat
     add_keys(f, 2000, 500);
     node_rig_run(&f->rig, 1000);
     assert_true(advises(f, 0, "Speed up the copy") && !advises(f, 0, "missing members"));
+    assert_false(forecasts_end(f, 3));
+}
+
+static void test_after_a_removal_the_remaining_members_forecast_the_keys_of_clients(void **state)
+{
+    struct fixture *f = *state;
+    CLEANUP(buffer_fini) struct buffer names = {0};
+
+    node_rig_init(&f->rig, 4, 3);
+    f->rig.configure = set_slow_copy;
+    node_rig_form(&f->rig);
+    add_keys(f, 0, 3000);
+    pack_array(&names, 1);
+    pack_str(&names, "delta");
+    (void)node_rig_command(&f->rig, 0, RPC_REMOVE, buffer_bytes(&names), NULL);
+    node_rig_run(&f->rig, 20000);
+    assert_int_equal(f->rig.machines[0].node->cluster.epoch->stage, EPOCH_COPYING);
+    assert_true(f->rig.machines[0].node->env.counters.repair_records > 100);
+    assert_false(forecasts_end(f, 0));
+    add_keys(f, 3000, 500);
+    node_rig_run(&f->rig, 1000);
+    assert_true(forecasts_end(f, 0));
 }
 
 static void test_a_copy_that_waits_for_an_absent_member_keeps_its_forecast(void **state)
@@ -400,6 +423,7 @@ int main(void)
         TEST(test_spare_hints_get_a_sixteenth_of_the_memory_and_repair_brings_the_rest),
         TEST(test_tombstones_threaten_only_a_disk_that_their_purge_would_save),
         TEST(test_during_a_copy_only_the_keys_of_clients_count_as_new),
+        TEST(test_after_a_removal_the_remaining_members_forecast_the_keys_of_clients),
         TEST(test_a_copy_that_waits_for_an_absent_member_keeps_its_forecast),
         TEST(test_past_memory_max_only_new_keys_are_refused),
         TEST(test_large_values_are_repaired_where_little_may_be_under_way),
