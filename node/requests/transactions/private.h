@@ -62,7 +62,7 @@ struct transaction {
     /* The first item in the client's order whose lock was refused, if the home must be told. */
     const struct transaction_item *loser;
     enum register_verdict refusal;
-    bool sent_back;    /* a backup's hold has refused one of its locks */
+    bool sent_back;    /* one of its locks was sent back, as by a backup's hold */
     uint64_t after_ms; /* the next attempt's id must be later than this */
 
     /* The client's request. */

@@ -105,7 +105,8 @@ static void take_lock(struct requests *requests, struct transaction *txn,
     if (item->locked || !is_needed(txn, item))
         return;
     txn->aborted = true;
-    /* A backup holds this lock back. Its item may fail too, so no later one may be named. */
+    /* The lock was sent back, as during a backup. Its item may fail too, so no later one may be
+     * named. */
     if (outcome.verdict == REGISTER_AGAIN) {
         txn->sent_back = true;
         txn->loser = NULL;

@@ -269,6 +269,70 @@ static void test_a_commit_that_cannot_apply_does_not_end_as_unknown(void **state
     }
 }
 
+/* Each machine in turn leaves 60 commits behind, so that one of them is not the proposer of "a". */
+static void assert_orphans_block_nobody(struct fixture *f, bool freezes, unsigned ms)
+{
+    for (unsigned dead = 0; dead < 3; dead++) {
+        uint32_t commit;
+
+        for (unsigned i = 0; i < 60; i++) {
+            char keys[32];
+
+            (void)snprintf(keys, sizeof(keys), "a z%u", i);
+            (void)transact(f, dead, RPC_REGISTER_COMMIT, keys);
+        }
+        node_rig_run(&f->rig, 20);
+        if (freezes)
+            f->rig.machines[dead].frozen = true;
+        else
+            node_rig_kill(&f->rig, dead);
+        commit = transact(f, (dead + 1) % 3, RPC_REGISTER_COMMIT, "a z");
+        node_rig_run(&f->rig, ms);
+        assert_string_equal(code(f, commit), "");
+        f->rig.machines[dead].frozen = false;
+        if (!freezes)
+            node_rig_start(&f->rig, dead);
+        node_rig_run(&f->rig, 10000);
+    }
+}
+
+static void test_the_waiting_locks_of_a_dead_node_block_nobody(void **state)
+{
+    assert_orphans_block_nobody(formed(state, NULL), false, 500);
+}
+
+static void test_the_waiting_locks_of_a_silent_node_block_nobody(void **state)
+{
+    assert_orphans_block_nobody(formed(state, NULL), true, 2000);
+}
+
+/* The home "z" is absent, so the nodes have no room for it. Each coordinator dies a little later.
+ */
+static void test_full_memory_keeps_no_guest_locked(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    uint32_t put = node_rig_put_register(&f->rig, 0, "a", text("0"));
+
+    node_rig_run(&f->rig, 1000);
+    for (unsigned i = 0; i < 3; i++) {
+        node_rig_kill(&f->rig, i);
+        f->rig.machines[i].memory_max = 1;
+        node_rig_start(&f->rig, i);
+    }
+    for (unsigned ms = 1; ms < 12; ms++) {
+        assert_string_equal(code(f, put), "");
+        node_rig_run(&f->rig, 5000);
+        (void)transact(f, ms % 3, RPC_REGISTER_COMMIT, "a z");
+        node_rig_run(&f->rig, ms);
+        node_rig_kill(&f->rig, ms % 3);
+        node_rig_run(&f->rig, 50);
+        put = node_rig_put_register(&f->rig, (ms + 1) % 3, "a", text("0"));
+        node_rig_run(&f->rig, 1000);
+        node_rig_start(&f->rig, ms % 3);
+    }
+    assert_string_equal(code(f, put), "");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -285,6 +349,9 @@ int main(void)
         TEST(test_one_commit_does_not_pause_its_connection),
         TEST(test_a_burst_of_commits_pauses_its_connection),
         TEST(test_a_commit_that_cannot_apply_does_not_end_as_unknown),
+        TEST(test_the_waiting_locks_of_a_dead_node_block_nobody),
+        TEST(test_the_waiting_locks_of_a_silent_node_block_nobody),
+        TEST(test_full_memory_keeps_no_guest_locked),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
