@@ -61,7 +61,7 @@ bool step_decode(struct bytes bytes, struct step *ret_step)
 }
 
 /* Checks the step's condition, and applies its change. Each `ttl_ms` counts from the transaction's
- * age, so that values with the same `ttl_ms` expire together. */
+ * age, so that values with the same `ttl_ms` get the same time of expiry. */
 static struct register_outcome try_step(struct register_state *state, const struct step *step,
                                         struct register_rules rules)
 {
