@@ -77,6 +77,11 @@ bool keep_decide(const struct keep_rules *rules, struct keep_state *state, uint6
             (state->periods[i] == 0 || period != state->last_period[i])) {
             state->periods[i]++;
             state->last_period[i] = period;
+            state->seeks_whole[i] = true;
+            kept = true;
+        }
+        if (whole && state->seeks_whole[i] && period == state->last_period[i]) {
+            state->seeks_whole[i] = false;
             kept = true;
         }
     }

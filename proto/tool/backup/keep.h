@@ -22,13 +22,14 @@ struct keep_state {
     uint64_t seen, newest_ms;
     bool has_whole; /* A backup without damaged keys has been kept already. */
     uint64_t periods[KEEP_PERIODS], last_period[KEEP_PERIODS];
+    bool seeks_whole[KEEP_PERIODS]; /* No backup of `last_period` has been whole so far. */
 };
 
 /* Parses the value of --keep, such as "12,2d,daily=30". */
 MUST_CHECK bool keep_parse(const char *text, struct keep_rules *ret_rules);
 /* Returns whether to keep a backup. Call it for each backup, the newest first. `whole` says that
  * the backup lacks no damaged keys. The newest backup is always kept, and so is the newest whole
- * one. */
+ * one. The same holds within each period that a rule keeps. */
 bool keep_decide(const struct keep_rules *rules, struct keep_state *state, uint64_t ended_ms,
                  bool whole);
 /* Whether removing this backup suggests that a rule such as 6m was meant as months. */

@@ -48,6 +48,24 @@ static void test_the_newest_backup_without_damaged_keys_stays(void **state)
     check("1", 4, "k...k.....");
 }
 
+/* As above, the days begin at the first, third and sixth backup. Here the third and fourth are
+ * incomplete. */
+static void test_each_period_keeps_its_last_whole_backup_too(void **state)
+{
+    struct keep_state seen = {0};
+    struct keep_rules rules;
+    char found[10] = "";
+
+    (void)state;
+    assert_true(keep_parse("daily=3", &rules));
+    for (uint64_t i = 0; i < 9; i++) {
+        const uint64_t ended_ms = MONDAY_2_MARCH_2026 + (12 - 8 * i) * 3600 * 1000;
+
+        found[i] = keep_decide(&rules, &seen, ended_ms, i != 2 && i != 3) ? 'k' : '.';
+    }
+    assert_string_equal(found, "k.k.kk...");
+}
+
 static void test_minutes_that_may_be_months_remove_no_old_backup(void **state)
 {
     const struct keep_state newest = {.newest_ms = MONDAY_2_MARCH_2026};
@@ -103,6 +121,7 @@ int main(void)
         cmocka_unit_test(test_a_wrong_date_is_replaced_by_the_next_right_one),
         cmocka_unit_test(test_each_rule_keeps_its_backups),
         cmocka_unit_test(test_the_newest_backup_without_damaged_keys_stays),
+        cmocka_unit_test(test_each_period_keeps_its_last_whole_backup_too),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
