@@ -267,11 +267,11 @@ def test_a_marked_backup_is_a_failed_run_and_is_restored_only_by_its_number(clus
     assert rows.count('(may have a part of a transaction)') == 1 and 'lack' not in rows
 
     for flags in (), ('--at', '0s'), ('--bucket', 'bank'):
-        backups.refuses('the last whole one with --at 1', 'restore', *flags)
+        backups.refuses('the last one without a mark with --at 1', 'restore', *flags)
     assert backups.json('restore', '--at', '3', code=3)['may_be_torn']
     looked = shoal('export', '--backup', backups.path)
     assert looked.returncode == 3 and 'part of a transaction' in looked.stderr
-    assert take_whole(backups)['damaged'] == 0
+    assert take_whole(backups, '--consistency', 'two')['damaged'] == 0
     assert not backups.json('restore')['may_be_torn']
 
 

@@ -192,7 +192,8 @@ static bool check_size(struct search *search, const struct backup_info *info)
                     earlier->keys, earlier_name, name);
 }
 
-/* Finds the last earlier backup that fits and is whole, and leaves it in `search->manifest`. */
+/* Finds the last earlier backup that fits and has no mark, and leaves it in `search->manifest`. It
+ * is whole unless a tool before 0.15 has taken it, which its files do not tell. */
 static bool find_whole(struct search *search)
 {
     for (size_t i = search->index; i-- > 0;) {
@@ -212,9 +213,9 @@ static bool check_whole(struct search *search, const struct backup_info *info)
     if (is_named(search, info) || !dir_load(dir, search->index, &search->manifest) ||
         !(manifest_marks(dir, &search->manifest) & BACKUP_MAY_BE_TORN))
         return true;
-    (void)snprintf(whole, sizeof(whole), "there is no earlier whole one");
+    (void)snprintf(whole, sizeof(whole), "there is no earlier one without a mark");
     if (find_whole(search)) {
-        (void)snprintf(whole, sizeof(whole), "choose the last whole one with --at %s",
+        (void)snprintf(whole, sizeof(whole), "choose the last one without a mark with --at %s",
                        name_of(dir, &search->manifest.info, whole_name));
     }
     (void)name_of(dir, info, name);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Gets the registers of one round, many at a time, and puts the results into the patch. */
+#include "proto/client/lib/reply.h"
 #include "proto/model/transaction_state.h"
 #include "proto/tool/backup/run.h"
 #include "proto/tool/io/interrupt.h"
@@ -68,6 +69,7 @@ static bool take_reply(struct run *run, struct batch *batch, const struct shoal_
     watch->counts.gets++;
     if (reply->failed) {
         batch->failed = true;
+        watch->was_limited |= reply_has_reason(reply, REASON_RATE_LIMIT);
         return due_add(&watch->due, name, version);
     }
     found = shoal_register_of(reply);

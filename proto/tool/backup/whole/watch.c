@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/backup/whole/watch.h"
 
+#include "proto/client/lib/reply.h"
 #include "proto/model/transaction_state.h"
 #include "proto/tool/backup/run.h"
 #include "proto/tool/backup/whole/answer.h"
@@ -63,6 +64,7 @@ static bool ask(struct run *run, enum touched_hold hold, bool insists)
     watch->asked_us = shoal_now_us();
     watch->state = watch->cursor.size > 0 ? TOUCHED_UNREACHED : TOUCHED_LOST;
     watch->more = false;
+    watch->was_limited |= r == 0 && reply_has_reason(&reply, REASON_RATE_LIMIT);
     if (r == 0 && !reply.failed && !take_answer(run, &reply))
         return false;
     if (was_lost) /* the answer may have begun a new watch, which the pass knows nothing of */
@@ -126,8 +128,11 @@ bool watch_keep_up(struct run *run)
 
 static bool reads_a_majority(const struct shoal_options *options, unsigned owner_count)
 {
-    if (options->set & SHOAL_OPTION_CONSISTENCY)
-        return options->consistency == SHOAL_CONSISTENCY_LOCAL_QUORUM;
+    if (options->set & SHOAL_OPTION_CONSISTENCY) {
+        return options->consistency == SHOAL_CONSISTENCY_LOCAL_QUORUM ||
+               (options->consistency == SHOAL_CONSISTENCY_TWO && 2 * 2 > owner_count) ||
+               (options->consistency == SHOAL_CONSISTENCY_THREE && 2 * 3 > owner_count);
+    }
     return !(options->set & SHOAL_OPTION_R) || options->r == SHOAL_QUORUM ||
            options->r == SHOAL_ALL || (options->r > 0 && 2 * (unsigned)options->r > owner_count);
 }

@@ -22,8 +22,9 @@ struct watch {
     bool used; /* a node knows of transactions */
     /* Why the backup may have a part of a transaction, or NULL. It counts only with `used`. */
     const char *doubt;
-    bool wide;       /* the pass must read most regions */
-    bool was_denied; /* no quorum has begun the watch, so another pass would not help */
+    bool wide;        /* the pass must read most regions */
+    bool was_denied;  /* no quorum has begun the watch, so another pass would not help */
+    bool was_limited; /* the token's rate limit has refused a get or a question */
 
     /* from the last request */
     enum touched_state state;
