@@ -17,16 +17,31 @@ struct backup_reader {
     struct shoal_bytes rest;
 };
 
-struct backup_reader *backup_reader_new(struct backup_dir *dir, const struct backup_info *info)
+static struct backup_reader *reader_new(struct backup_dir *dir)
 {
-    CLEANUP(mem_freep) struct backup_reader *reader = mem_alloc(sizeof(*reader));
-    const struct backup_file file = {.number = info->number, .generation = info->generation};
+    struct backup_reader *reader = mem_alloc(sizeof(*reader));
 
     reader->dir = dir;
     reader->end_part = PARTS;
     reader->salvage.info = &reader->manifest.info;
     reader->salvage.doubts = &reader->doubts;
+    return reader;
+}
+
+struct backup_reader *backup_reader_new(struct backup_dir *dir, const struct backup_info *info)
+{
+    CLEANUP(mem_freep) struct backup_reader *reader = reader_new(dir);
+    const struct backup_file file = {.number = info->number, .generation = info->generation};
+
     return dir_load_file(dir, file, &reader->manifest) ? TAKE(reader) : NULL;
+}
+
+struct backup_reader *backup_reader_of(struct backup_dir *dir, const struct manifest *manifest)
+{
+    struct backup_reader *reader = reader_new(dir);
+
+    reader->manifest = *manifest;
+    return reader;
 }
 
 static struct layer_span span_of(const struct backup_reader *reader, unsigned number)

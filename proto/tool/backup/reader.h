@@ -99,6 +99,7 @@ struct backup_record {
 
 struct backup_dir;
 struct backup_reader;
+struct manifest;
 
 /* Opens a directory of backups. `key_file` is the value of --encryption-key-file, or NULL if the
  * backups are not encrypted. On failure it returns NULL, and writes the reason into `ret_error`. */
@@ -125,6 +126,8 @@ uint64_t backup_position(const struct backup_info *info, struct shoal_bytes buck
 
 /* Returns NULL on failure, and backup_dir_error says why. Several readers may be open at once. */
 struct backup_reader *backup_reader_new(struct backup_dir *dir, const struct backup_info *info);
+/* The same for a backup whose manifest has not been written yet. It cannot fail. */
+struct backup_reader *backup_reader_of(struct backup_dir *dir, const struct manifest *manifest);
 /* Reads the next key, whose checksum has been verified. Returns false at the end, or after a
  * failure, which sets backup_dir_error. The record's position, as a share of 2^64, says how much
  * has been read. */

@@ -232,7 +232,8 @@ COMMAND(BACKUP, tool_backup, ROUTES, "backup", "DIR [BUCKET...]", 1, MANY,
     "To encrypt, make a key before the first backup, and keep a copy elsewhere:\n"
     "  (umask 077; head -c 32 /dev/urandom | base64 >FILE)\n"
     "Exit code 0: done; 2: the backup or a later step has failed; 3: done, but without\n"
-    "the damaged keys that it has named, or it may lack registers.\n")
+    "the damaged keys that it has named, or it may lack registers or have a part of a\n"
+    "transaction.\n")
 COMMAND(BACKUPS, tool_backups, OFFLINE, "backups", "DIR", 1, 1,
     "verify keep delete plan copy copy-seconds encryption-key-file",
     "lists, checks, thins out and copies backups",

@@ -275,6 +275,19 @@ def test_a_marked_backup_is_a_failed_run_and_is_restored_only_by_its_number(clus
     assert not backups.json('restore')['may_be_torn']
 
 
+def test_a_backup_without_registers_is_not_marked_for_the_commits_of_others(cluster):
+    a, _, _ = open_accounts(cluster, purge_delay='1 h')
+    for key in range(100):
+        a.call('put', 'mine', str(key), 'v', {'w': 3})
+    backups = Backups(cluster, a)
+    for _ in 'full', 'incremental':
+        assert not backups.take('mine', '--r', '1')['may_be_torn']
+    assert backups.json('restore', '--bucket', 'mine')['unchanged'] == 100
+    a.call('register_commit', [{'bucket': 'mine', 'key': 'k', 'put': 'v'}])
+    a.call('register_delete', 'mine', 'k')
+    assert backups.take('mine', '--r', '1', code=3)['may_be_torn']
+
+
 def test_a_cluster_without_transactions_is_never_held_or_marked_and_gets_no_warnings(cluster):
     a, b, c = cluster.start('abc', partitions=16)
     a.call('register_put', 'bank', 'ann', '1')
