@@ -377,12 +377,13 @@ static void print_query_advice(const struct load *load)
 
     if (load->stored == 0)
         return;
-    if (dialect->as_json)
+    if (dialect->as_json) {
         documents_print_advice(&load->rows.documents, dialect->column);
-    else if (is_table && dialect->delimiter != '\n')
+    } else if (is_table && dialect->delimiter != '\n') {
         tool_complain(
             "the rows are stored as text, but indexes read only JSON objects; to query "
             "the columns, load the file with --as-json, which needs a header with their names");
+    }
 }
 
 static void report_json(const struct load *load, double seconds, bool complete)
