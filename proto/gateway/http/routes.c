@@ -13,7 +13,8 @@
 #define PAGES      " consistency r return_body prefix cursor "
 #define QUERIES    "where missing order_by at_least above at_most below starts_with "
 
-/* HEAD is served like GET. Every route accepts timeout_ms and base64. */
+/* HEAD is served like GET. Every route accepts timeout_ms, and all but commit and snapshot
+ * accept base64. */
 static const struct route {
     const char *collection;
     llhttp_method_t method;

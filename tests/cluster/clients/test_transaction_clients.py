@@ -147,16 +147,22 @@ def test_the_calls_of_node_js(cluster, patient_clients):
 
 
 def test_a_follower_that_commits_only_what_is_missing_comes_to_rest(cluster):
+    def plan(order, copy):
+        if copy == order:
+            return []
+        return [op.delete('copies', key) if order is None else op.put('copies', key, order)]
+
     node, = cluster.start('a', n_max=1)
     with shoal.Client(node.address, timeout_ms=20_000) as db:
-        for key in 'abc':
-            db.registers.put('orders', key, key)
+        db.commit([op.put('orders', name, name) for name in 'abc'])
         changes = (change for batch in db.registers.follow('orders', wait_ms=500) for change in batch.changes)
         for count, change in enumerate(changes):
-            assert count < 30
-            db.transact([('orders', change.key), ('copies', change.key)],
-                        lambda order, copy: [] if copy == order else [op.put('copies', change.key, order)])
-        assert [db.registers.get('copies', key).value for key in 'abc'] == [b'a', b'b', b'c']
+            assert count < 40
+            key = change.key
+            db.transact([('orders', key), ('copies', key)], plan)
+            if count == 2:
+                db.registers.delete('orders', 'b')
+        assert [db.registers.get('copies', name).value for name in 'abc'] == [b'a', None, b'c']
 
 
 def test_typescript_knows_the_type_of_each_value(tmp_path):

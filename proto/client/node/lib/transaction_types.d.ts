@@ -51,10 +51,12 @@ export const op: {
    */
   put<In extends RegisterBucket>(bucket: In, key: Data, value: RegisterInput<In>, options?: OpPutOptions): Op;
   /**
-   * Adds to a register that holds decimal digits, by default 1. A sum below `min` or above `max` is a {@link Conflict}.
+   * Adds to a register that holds decimal digits. A sum below `min` or above `max` is a {@link Conflict}.
    * It needs no read, so on a busy register it succeeds where a put with `ifMatch` would have to try again.
    */
-  add(bucket: RegisterBucket, key: Data, ...rest: [] | [amount: number | bigint, options?: OpAddOptions]): Op;
+  add(bucket: RegisterBucket, key: Data, amount: number | bigint, options?: OpAddOptions): Op;
+  /** Adds 1 to a register that holds decimal digits. */
+  add(bucket: RegisterBucket, key: Data): Op;
   /** Removes a register's value. Without a condition, it also succeeds if there is none. */
   delete(bucket: RegisterBucket, key: Data, options?: OpDeleteOptions): Op;
   /**
