@@ -187,9 +187,9 @@ bool http_explain_key_refusal(const struct http_request *request, const struct s
                               char ret_message[static HTTP_MESSAGE_SIZE]);
 
 /* query.c. `accepted` lists the parameters and headers that the route allows, with a space before
- * and after each name. */
+ * and after each name. Only a route with names in its path takes `base64`. */
 MUST_CHECK bool http_read_options(struct http_request *request, struct bytes query,
-                                  const char *accepted);
+                                  const char *accepted, bool has_names);
 bool http_has_option(const struct http_request *request, const char *name);
 /* Decodes a bucket or key of the path, in place. */
 MUST_CHECK bool http_read_name(struct http_request *request, struct bytes text,

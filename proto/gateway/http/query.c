@@ -28,7 +28,7 @@ static const struct parameter {
 } parameters[] = {
     {OWN(base64), BOOLEAN, 0, 0},
     {PLAIN(timeout_ms, TIMEOUT_MS), NUMBER32, 1, SHOAL_TIMEOUT_MS_MAX},
-    /* Every route accepts those above. */
+    /* The routes do not list those above. */
     {PLAIN(consistency, CONSISTENCY), LEVEL, 0, 0},
     {PLAIN(n, N), NUMBER32, 1, RPC_COPIES_MAX},
     {PLAIN(r, R), QUORUM, 1, RPC_COPIES_MAX},
@@ -67,7 +67,7 @@ static const struct parameter {
     {OWN(missing), FIELDS, 0, 0},
     {OWN(field), FIELDS, 0, 0},
 };
-enum { COMMON_PARAMETERS = 2 };
+enum { BASE64_PARAMETER = 0, COMMON_PARAMETERS = 2 };
 
 /* The row of an unknown name is the one after the last, so that needs a bit too. */
 static_assert(ARRAY_SIZE(parameters) < 64, "`given` of struct http_options has a bit for each row");
@@ -208,16 +208,17 @@ static bool set_value(struct http_request *request, const struct parameter *row,
     return true;
 }
 
-static bool read_parameter(struct http_request *request, struct bytes value, const char *accepted)
+static bool read_parameter(struct http_request *request, struct bytes value, const char *accepted,
+                           bool has_names)
 {
     const struct bytes name = http_split(&value, '=');
     const unsigned row = find_parameter(name);
 
-    if (row == ARRAY_SIZE(parameters) ||
+    if (row == ARRAY_SIZE(parameters) || (!has_names && row == BASE64_PARAMETER) ||
         (row >= COMMON_PARAMETERS && !http_words_contain(accepted, name))) {
-        return HTTP_BAD(request,
-                        "this request has no parameter '%.*s'; it takes%stimeout_ms base64",
-                        (int)MIN(name.size, 64U), (const char *)name.data, accepted);
+        return HTTP_BAD(request, "this request has no parameter '%.*s'; it takes%stimeout_ms%s",
+                        (int)MIN(name.size, 64U), (const char *)name.data, accepted,
+                        has_names ? " base64" : "");
     }
     if (request->options.given >> row & 1 && parameters[row].kind != FIELDS)
         return HTTP_BAD(request, "%s is given twice", parameters[row].name);
@@ -281,12 +282,13 @@ static void warn_of_mistakes(struct http_request *request)
         http_warn(request, "before is empty, so the scan goes on to the last key");
 }
 
-bool http_read_options(struct http_request *request, struct bytes query, const char *accepted)
+bool http_read_options(struct http_request *request, struct bytes query, const char *accepted,
+                       bool has_names)
 {
     while (query.size > 0) {
         const struct bytes pair = http_split(&query, '&');
 
-        if (pair.size > 0 && !read_parameter(request, pair, accepted))
+        if (pair.size > 0 && !read_parameter(request, pair, accepted, has_names))
             return false;
     }
     if (level_has_rival(&request->options.plain))

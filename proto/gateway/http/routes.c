@@ -255,14 +255,17 @@ static const struct route *find_route(struct http_request *request, struct bytes
     return NULL;
 }
 
+/* Whether its path has a bucket or a key. A transaction has its names in the body instead. */
+static bool has_names(const struct route *route)
+{
+    return route->handler != http_commit && route->handler != http_snapshot;
+}
+
 static bool read_names(struct http_request *request, const struct route *route, struct bytes path)
 {
     const bool has_key = !http_words_contain(without_key, bytes_of_string(route->collection));
 
-    if (route->handler == http_commit || route->handler == http_snapshot) {
-        if (request->options.base64)
-            return HTTP_BAD(request,
-                            "base64 does not apply here; write such a name as {\"base64\": ...}");
+    if (!has_names(route)) {
         return path.size == 0 ||
                HTTP_BAD(request, "the path is /v1/%s; each item names its own bucket",
                         route->collection);
@@ -314,7 +317,7 @@ void http_route(struct http_request *request)
         return;
     collection = is(http_split(&path, '/'), "v1") ? http_split(&path, '/') : bytes_of(NULL, 0);
     route = find_route(request, collection, path);
-    if (!route || !http_read_options(request, query, route->accepted) ||
+    if (!route || !http_read_options(request, query, route->accepted, has_names(route)) ||
         !read_names(request, route, path) || !log_in(request) || !read_body(request, route))
         return;
     request->type = route->type;

@@ -116,7 +116,7 @@ def test_the_parameter_base64_is_refused_because_it_would_decode_no_name(cluster
     _, http = start(cluster)
     for command, sent in ('commit', item('aw', put='v')), ('snapshot', item('aw')):
         error = http(400, 'POST', f'/v1/{command}?base64=true', body(sent)).json
-        assert '{"base64": ...}' in error['message']
+        assert "no parameter 'base64'" in error['message']
 
 
 def test_faulty_json_is_refused_with_its_cause(cluster: Cluster) -> None:
