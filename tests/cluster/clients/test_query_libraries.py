@@ -195,7 +195,7 @@ def test_a_query_goes_on_by_its_cursor_when_its_node_is_killed(cluster):
         pages = [params[-1] for proxy in proxies for params in proxy.heard('scan')]
         assert {page['cursor'] for page in pages} == {b'', found[99].cursor.encode()}
         assert not any(page.keys() & {'prefix', 'after', 'before'} for page in pages)
-        dead, = (node for node in nodes if not node.running())
+        dead, = wait_until('the node has ended', lambda: [node for node in nodes if not node.running()])
         dead.start()
         wait_voting(nodes)
 
