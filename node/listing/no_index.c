@@ -71,16 +71,24 @@ static const char *find_meant(const struct indexed *indexed, const struct index_
     return closest;
 }
 
-/* Whether the field is written with a direction, as in Django or SQL. */
+/* Whether the text begins with this word, which is given in lower case, in any case of letters. */
+static bool begins_with_word(const char *text, const char *word)
+{
+    for (; *word; text++, word++) {
+        if (*text != *word && *text != *word - 'a' + 'A')
+            return false;
+    }
+    return *text == '\0' || *text == ' ';
+}
+
+/* Whether the field is written with a direction, as in -created, "created DESC" or created:asc. */
 static bool has_direction(const struct indexed *indexed, const struct index_field *order_by)
 {
-    static const char *const endings[] = {" asc", " ASC", " desc", " DESC"};
     const struct name name = name_of(order_by);
-    const char *last_word = strrchr(name.text, ' ');
     bool has_one = name.text[0] == '-';
 
-    for (unsigned i = 0; last_word && i < ARRAY_SIZE(endings); i++)
-        has_one |= strcmp(last_word, endings[i]) == 0;
+    for (const char *at = name.text; (at = strpbrk(at, " :")); at++)
+        has_one |= begins_with_word(at + 1, "asc") || begins_with_word(at + 1, "desc");
     return has_one && !is_indexed(indexed, name.text);
 }
 
