@@ -276,10 +276,11 @@ static void serve_join(void *owner, struct replica_op *op, int outcome,
     struct replica *replica = owner;
     struct peer_op *join = CONTAINER_OF(op, struct peer_op, op);
     struct message reply = {.kind = MESSAGE_JOINED, .id = join->id};
-    const struct after after = join_serve(
-        replica, op, outcome, record,
-        (struct join_request){join->predecessor, join->object, join->flags & MESSAGE_FOR_DELETE},
-        &reply);
+    const struct after after = join_serve(replica, op, outcome, record,
+                                          (struct join_request){join->predecessor, join->object,
+                                                                join->flags & MESSAGE_FOR_DELETE,
+                                                                join->flags & MESSAGE_FENCES},
+                                          &reply);
 
     note_operation(replica, join, join->object.size > 0 ? METRICS_APPLY : METRICS_READ,
                    reply.outcome);

@@ -122,11 +122,12 @@ static bool is_held(const struct requests *requests, const struct transaction *t
 bool transaction_waits_for_hold(struct requests *requests, struct transaction *txn)
 {
     struct env *env = requests->env;
+    const bool held = is_held(requests, txn);
 
-    if ((!txn->sent_back && !is_held(requests, txn)) || env->now_ms >= txn->deadline_ms)
+    if ((!txn->sent_back && !held) || env->now_ms >= txn->deadline_ms)
         return false;
-    env->counters.transactions_held += !txn->was_held;
-    txn->was_held = true;
+    env->counters.transactions_held += held && !txn->was_held;
+    txn->was_held |= held;
     txn->sent_back = false;
     transaction_leave_window(requests, txn, false);
     txn->phase = TRANSACTION_AWAITS_NODE;
@@ -166,6 +167,8 @@ static int check_cluster(const struct requests *requests, const struct transacti
     }
     if (txn->was_held && txn->deadline_ms <= requests->env->now_ms)
         return rpc_refuse(why, RPC_TIMEOUT, "a backup has held this commit until its timeout");
+    if (txn->attempts > 0 && txn->deadline_ms <= requests->env->now_ms)
+        return rpc_refuse(why, RPC_TIMEOUT, "this transaction has not got its locks in time");
     /* A client that has set `deadline_ms` may have misjudged this node's clock. */
     if (txn->deadline_ms <= requests->env->now_ms) {
         return rpc_refuse(why, txn->request.options.deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,

@@ -333,6 +333,23 @@ static void test_full_memory_keeps_no_guest_locked(void **state)
     assert_string_equal(code(f, put), "");
 }
 
+static void test_commits_add_no_registers_to_a_full_node(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    struct store_status store;
+    uint32_t first;
+
+    node_rig_kill(&f->rig, 2);
+    f->rig.machines[2].memory_max = 1;
+    node_rig_start(&f->rig, 2);
+    node_rig_run(&f->rig, 5000);
+    first = commit_at_one_home(f, 2);
+    node_rig_run(&f->rig, 1000);
+    assert_int_equal(count_with(f, first, 2, ""), 2);
+    store_status(node_of(f, 2)->replica.store, &store);
+    assert_int_equal(store.keys, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -352,6 +369,7 @@ int main(void)
         TEST(test_the_waiting_locks_of_a_dead_node_block_nobody),
         TEST(test_the_waiting_locks_of_a_silent_node_block_nobody),
         TEST(test_full_memory_keeps_no_guest_locked),
+        TEST(test_commits_add_no_registers_to_a_full_node),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
