@@ -189,8 +189,9 @@ def test_a_backup_takes_the_values_from_its_own_region(cluster):
     with delaying(cluster, 1) as wan:
         regions = (eu, *_), _ = wan.form('eu', 'us', partitions=16)
         eu.call('register_commit', transfer(keys=ACCOUNTS))
-        call_all(eu, [('put', 'files', str(key), os.urandom(10000), {'consistency': 'all'})
-                      for key in range(500)])
+        for first in range(0, 500, 20):  # More at once could fill the link on a busy machine.
+            call_all(eu, [('put', 'files', str(key), os.urandom(10000), {'consistency': 'all'})
+                          for key in range(first, first + 20)])
         wait_delivered(sum(regions, []))
         before = wan.bytes_between('us', 'eu')
         assert take_whole(Backups(cluster, eu))['keys'] == 600
@@ -213,17 +214,20 @@ def test_a_backup_that_never_gets_a_quiet_answer_is_marked(cluster, edit, cause)
     assert (passes, holds) == ((3, 0) if edit['state'] == LOST else (1, 5))
 
 
-def test_a_backup_is_marked_if_a_touched_register_cannot_be_read(cluster):
+@pytest.mark.parametrize('error, cause', [
+    (['timeout', 'no', {}], 'could not be reached'),
+    (['overloaded', 'no', {'reason': 'rate_limit'}], 'the rate limit of its token')])
+def test_a_backup_is_marked_if_a_touched_register_cannot_be_read(cluster, error, cause):
     def fail_gets(result):
         if is_page(result) and next(pages) == 15:
             a.call('register_commit', transfer())
-            proxy.faults['register_get'] = proxy.faults['register_get_many'] = ['timeout', 'no', {}]
+            proxy.faults['register_get'] = proxy.faults['register_get_many'] = error
 
     a, = open_accounts(cluster, 'a')
     proxy, backups = through_proxy(cluster, a)
     pages, proxy.edit = itertools.count(), fail_gets
     done = backups.run('backup', '--retry-seconds', '1')
-    assert done.returncode == 3 and 'could not be reached' in done.stderr, done
+    assert done.returncode == 3 and cause in done.stderr, done
 
 
 @pytest.mark.nightly
@@ -286,6 +290,19 @@ def test_a_backup_without_registers_is_not_marked_for_the_commits_of_others(clus
     a.call('register_commit', [{'bucket': 'mine', 'key': 'k', 'put': 'v'}])
     a.call('register_delete', 'mine', 'k')
     assert backups.take('mine', '--r', '1', code=3)['may_be_torn']
+
+
+def test_a_register_that_the_pass_has_missed_still_gets_its_backup_marked(cluster):
+    def commit_late(result):
+        if is_page(result) and next(pages) == 15:
+            a.call('register_commit', transfer('mine'))
+
+    a, _, _ = open_accounts(cluster)
+    wait_counting(a)
+    proxy, backups = through_proxy(cluster, a)
+    pages, proxy.edit = itertools.count(), commit_late
+    taken = backups.take('mine', '--r', '1', code=3)
+    assert taken['may_be_torn'] and taken['keys'] == 0
 
 
 def test_a_cluster_without_transactions_is_never_held_or_marked_and_gets_no_warnings(cluster):

@@ -68,7 +68,7 @@ static bool take_reply(struct run *run, struct batch *batch, const struct shoal_
     batch->under_way--;
     watch->counts.gets++;
     if (reply->failed) {
-        watch->was_limited |= reply_has_reason(reply, REASON_RATE_LIMIT);
+        watch->was_limited = reply_has_reason(reply, REASON_RATE_LIMIT);
         batch->failed = true;
         return due_add(&watch->due, name, version);
     }

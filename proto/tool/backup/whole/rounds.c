@@ -43,6 +43,8 @@ static bool note_size(struct rounds *rounds, uint64_t count)
 /* Returns why to give up, or NULL. */
 static const char *find_doubt(const struct run *run, const struct rounds *rounds)
 {
+    const char *limited =
+        run->watch.was_limited ? "the rate limit of its token has slowed it down" : NULL;
     const uint64_t now_us = shoal_now_us();
 
     if (run->watch.state == TOUCHED_LOST)
@@ -51,10 +53,10 @@ static const char *find_doubt(const struct run *run, const struct rounds *rounds
         return NULL;
     if (rounds->failing_us &&
         now_us >= rounds->failing_us + run->tool->arguments.retry_seconds * 1000000)
-        return "some registers or their owners could not be reached";
+        return limited ? limited : "some registers or their owners could not be reached";
     if (rounds->holds == HOLDS_MAX ||
         now_us >= rounds->shrunk_us + STUCK_SECONDS * UINT64_C(1000000))
-        return "transactions kept changing its registers";
+        return limited ? limited : "transactions kept changing its registers";
     return NULL;
 }
 

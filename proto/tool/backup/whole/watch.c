@@ -64,7 +64,8 @@ static bool ask(struct run *run, enum touched_hold hold, bool insists)
     watch->asked_us = shoal_now_us();
     watch->state = watch->cursor.size > 0 ? TOUCHED_UNREACHED : TOUCHED_LOST;
     watch->more = false;
-    watch->was_limited |= r == 0 && reply_has_reason(&reply, REASON_RATE_LIMIT);
+    if (r == 0 && reply.failed)
+        watch->was_limited = reply_has_reason(&reply, REASON_RATE_LIMIT);
     if (r == 0 && !reply.failed && !take_answer(run, &reply))
         return false;
     if (was_lost) /* the answer may have begun a new watch, which the pass knows nothing of */
@@ -126,15 +127,26 @@ bool watch_keep_up(struct run *run)
     return watch_ask(run, TOUCHED_NO_HOLD);
 }
 
-static bool reads_a_majority(const struct shoal_options *options, unsigned owner_count)
+/* How many owners in its region a read asks for. Returns 0 for a majority or more. */
+static unsigned owners_read(const struct shoal_options *options)
 {
     if (options->set & SHOAL_OPTION_CONSISTENCY) {
-        return options->consistency == SHOAL_CONSISTENCY_LOCAL_QUORUM ||
-               (options->consistency == SHOAL_CONSISTENCY_TWO && 2 * 2 > owner_count) ||
-               (options->consistency == SHOAL_CONSISTENCY_THREE && 2 * 3 > owner_count);
+        if (options->consistency == SHOAL_CONSISTENCY_LOCAL_QUORUM)
+            return 0;
+        if (options->consistency == SHOAL_CONSISTENCY_THREE)
+            return 3;
+        return options->consistency == SHOAL_CONSISTENCY_TWO ? 2 : 1;
     }
-    return !(options->set & SHOAL_OPTION_R) || options->r == SHOAL_QUORUM ||
-           options->r == SHOAL_ALL || (options->r > 0 && 2 * (unsigned)options->r > owner_count);
+    if (!(options->set & SHOAL_OPTION_R) || options->r == SHOAL_QUORUM || options->r == SHOAL_ALL)
+        return 0;
+    return options->r > 0 ? (unsigned)options->r : 1;
+}
+
+static bool reads_a_majority(const struct shoal_options *options, unsigned owner_count)
+{
+    const unsigned count = owners_read(options);
+
+    return count == 0 || 2 * count > owner_count;
 }
 
 static bool reads_most_regions(const struct shoal_options *options)

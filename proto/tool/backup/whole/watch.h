@@ -24,7 +24,7 @@ struct watch {
     const char *doubt;
     bool wide;        /* the pass must read most regions */
     bool was_denied;  /* no quorum has begun the watch, so another pass would not help */
-    bool was_limited; /* the token's rate limit has refused a get or a question */
+    bool was_limited; /* the last get or question that has failed has met the token's rate limit */
 
     /* from the last request */
     enum touched_state state;
