@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A mistaken query is explained, and following the explanation leads to the right documents."""
 import json
+import pty
 import re
 import shlex
 import subprocess
@@ -10,7 +11,7 @@ from typing import Any
 import pytest
 
 from harness.admin import ROOT
-from harness.cluster import Cluster, Node, shoal, wait_until
+from harness.cluster import SHOAL, Cluster, Node, shoal, wait_until
 from harness.proxy import Proxy
 from harness.python_client import shoal as library
 
@@ -149,19 +150,25 @@ def test_a_correct_query_without_matches_is_silent(cluster: Cluster) -> None:
     assert found(node, where(n=1), 'empty') == [] and run(node, f'scan empty {where(n=1)}').stderr == ''
 
 
-def test_a_full_page_of_values_is_fetched_only_after_a_likely_mistake(cluster: Cluster) -> None:
-    node = start(cluster, 'region', 'area', 'isles')
+def test_only_a_person_at_a_terminal_gets_a_full_page_of_values(cluster: Cluster) -> None:
+    def at_a_terminal(query: str) -> str:
+        screen, terminal = pty.openpty()
+        with open(screen, 'rb', 0) as shown, open(terminal, 'wb', 0) as stderr:
+            subprocess.run([SHOAL, 'scan', 'b', *shlex.split(query), '--node', node.address], stderr=stderr,
+                           check=True)
+            stderr.write(b'end')
+            return str(shown.read(4096))
+
+    node = start(cluster, 'region', 'area', 'error')
     node.call('put_many', 'b', [[f'k{i}', '{"region": "Europe", "area": 1}'] for i in range(500)])
-
-    def limits(query: str) -> set[int]:
-        proxy = Proxy(node)
-        done = run(proxy, f'scan b {query} --json --no-route')
-        assert (done.returncode, done.stdout, done.stderr) == (0, '', ''), query
-        return {options['limit'] for *_, options in proxy.heard('list')}
-
-    assert limits(where(region='Asia')) <= {10}
-    wait_until('a rare field is looked for in a full page', lambda: limits(where(isles=1)) == {10, 1000})
-    expect_hint(node, where(area='1'), 'in a sample of 502 values')
+    proxy = Proxy(node)
+    done = run(proxy, f'scan b {where(error="x")} --json --no-route')
+    assert (done.returncode, done.stdout, done.stderr) == (0, '', '')
+    assert {options['limit'] for *_, options in proxy.heard('list')} <= {10}
+    expect_hint(node, where(area='1'), 'holds numbers')
+    expect_hint(node, where(Region='Europe'), 'did you mean "region"?')
+    wait_until('the absent field is named',
+               lambda: '502 values, none has the field' in at_a_terminal(where(error='x')))
 
 
 def test_the_list_shows_what_a_sample_has_in_each_field(cluster: Cluster) -> None:
@@ -212,7 +219,8 @@ def test_the_advice_of_a_refusal_leads_to_the_documents(cluster: Cluster) -> Non
             ('--order-by Area', 'if no name is misspelt: shoal index b Area', '--order-by area', 'fiji peru'),
             ('--order-by=-area', 'add the option reverse\n', '--order-by area --reverse', 'peru fiji'),
             ("--order-by 'area DESC'", 'add the option reverse\n', '--order-by area --reverse', 'peru fiji'),
-            ("--order-by 'area ASC'", 'name only the field;', '--order-by area', 'fiji peru'),
+            ("--order-by 'area Asc NULLS LAST'", 'name only the field;', '--order-by area', 'fiji peru'),
+            ('--order-by area:desc', 'name only the field;', '--order-by area --reverse', 'peru fiji'),
             (where(tags='andes'), 'write [] behind', '''--where '{"tags[]": "andes"}' ''', 'peru'),
             (where(tags=['andes']), 'one of its elements', where(tags='andes'), 'peru'),
             (where(tags='andes') + ' --order-by area', "b 'tags[]' area\n",
