@@ -3,7 +3,6 @@
 
 #include "proto/client/lib/reply.h"
 #include "proto/model/json_view.h"
-#include "proto/tool/io/terminal.h"
 #include "proto/tool/reads/hints.h"
 #include "proto/tool/reads/sample.h"
 #include "proto/wire/rpc.h"
@@ -13,7 +12,7 @@ struct evidence {
     const struct tool *tool;
     struct values values;
     const char *noun;
-    bool is_scant; /* so few of the values that a rare field may be missing from all */
+    bool is_quiet; /* mistakes are only looked for, and not explained */
 };
 
 /* A part of the query that only values of one type can meet. */
@@ -78,8 +77,6 @@ static void explain_absence(const struct evidence *evidence, const struct condit
 
     if (search == FIELD_FOUND)
         return; /* It is spelt right, and only null so far. */
-    if (search == FIELD_NOT_FOUND && evidence->is_scant)
-        return;
     begin_hint(evidence);
     (void)fputs("none has the field ", stderr);
     write_field(condition, path);
@@ -132,7 +129,8 @@ static void explain_type(const struct evidence *evidence, const struct condition
                   field_type_name(condition->type), remedy_for(condition, commonest));
 }
 
-static void check_condition(const struct evidence *evidence, struct condition condition)
+/* Returns false if no value has the field with the type that the query asks for. */
+static bool check_condition(const struct evidence *evidence, struct condition condition)
 {
     uint8_t room[INDEX_FIELD_SIZE_MAX];
     char path[INDEX_PATH_SIZE_MAX + 1] = {0};
@@ -140,39 +138,51 @@ static void check_condition(const struct evidence *evidence, struct condition co
     struct field_types types;
 
     if (index_field_parse(condition.field, room, &field))
-        return;
+        return true;
     memcpy(path, field.path.data, field.path.size);
     types = sample_count_types(evidence->values, field.path, false);
     if (types.of[FIELD_ARRAY] > 0 && !is_indexed_without_mark(evidence->tool, field.path))
         types = sample_count_types(evidence->values, field.path, true);
+    if (types.of[condition.type] > 0)
+        return true;
+    if (evidence->is_quiet)
+        return false;
     if (types.is_never_set)
         explain_absence(evidence, &condition, path);
-    else if (types.of[condition.type] == 0)
+    else
         explain_type(evidence, &condition, path, &types);
+    return false;
 }
 
-/* --missing, and --order-by without a bound, also find the objects that lack their field. */
-static void check_conditions(const struct evidence *evidence)
+/* --order-by without a bound also finds the objects that lack its field. */
+static bool check_bounds(const struct evidence *evidence)
 {
     const struct query_parts *query = &evidence->tool->arguments.query;
     const struct bytes bounds[] = {query->at_least, query->above, query->at_most, query->below};
-    CLEANUP(buffer_fini) struct buffer room = {0};
-    struct json_walk walk = {.rest = json_view_begin(query->where)};
-    struct bytes name, json;
 
-    while (json_walk_member(&walk, &name, &json) && json_view_string(name, &room, &name))
-        check_condition(evidence, (struct condition){EQUALITY, name, type_of_json(json)});
-    if (query->starts_with.data) {
-        check_condition(evidence, (struct condition){BEGINNING, query->order_by, FIELD_STRING});
-        return;
-    }
+    if (query->starts_with.data)
+        return check_condition(evidence,
+                               (struct condition){BEGINNING, query->order_by, FIELD_STRING});
     for (unsigned i = 0; i < ARRAY_SIZE(bounds); i++) {
         if (bounds[i].data) { /* All bounds have the same type. */
-            check_condition(evidence,
-                            (struct condition){BOUND, query->order_by, type_of_json(bounds[i])});
-            return;
+            return check_condition(
+                evidence, (struct condition){BOUND, query->order_by, type_of_json(bounds[i])});
         }
     }
+    return true;
+}
+
+/* --missing needs no check, because it looks for the objects that lack its field. */
+static bool check_conditions(const struct evidence *evidence)
+{
+    CLEANUP(buffer_fini) struct buffer room = {0};
+    struct json_walk walk = {.rest = json_view_begin(evidence->tool->arguments.query.where)};
+    struct bytes name, json;
+    bool fits = true;
+
+    while (json_walk_member(&walk, &name, &json) && json_view_string(name, &room, &name))
+        fits &= check_condition(evidence, (struct condition){EQUALITY, name, type_of_json(json)});
+    return check_bounds(evidence) && fits;
 }
 
 /* Only the query itself can tell this for a bucket whose plain keys and registers look alike. */
@@ -195,17 +205,30 @@ static bool matches_other_kind(const struct tool *tool, struct shoal_bytes query
 }
 
 /* A script may repeat a correct query that finds nothing, and a full page of values each time would
- * use up its token's rate. So only a person at a terminal gets the full sample. */
+ * use up its token's rate. So the full page is fetched only if a few values suggest a mistake. A
+ * correct query can seem mistaken in those few, because its field is rare. */
+static bool take_sample(const struct tool *tool, bool of_registers, struct sample *ret_sample)
+{
+    const struct shoal_bytes bucket = shoal_text(tool->arguments.positional[0]);
+    struct evidence few = {.tool = tool, .is_quiet = true};
+
+    if (!sample_take(tool, bucket, SAMPLE_SMALL, ret_sample))
+        return false;
+    few.values = of_registers ? ret_sample->registers : ret_sample->plain;
+    if (ret_sample->is_whole || (sample_count_objects(few.values) > 0 && check_conditions(&few)))
+        return true;
+    sample_fini(ret_sample);
+    return sample_take(tool, bucket, SAMPLE_FULL, ret_sample);
+}
+
 bool hint_at_empty_result(const struct tool *tool, struct shoal_bytes query)
 {
-    const enum sample_size size = terminal_is(stderr) ? SAMPLE_FULL : SAMPLE_SMALL;
     const bool of_registers = tool->arguments.options.set & SHOAL_OPTION_REGISTERS;
     CLEANUP(sample_fini) struct sample sample = {0};
     struct evidence evidence = {.tool = tool, .noun = of_registers ? "register" : "value"};
 
-    if (!sample_take(tool, shoal_text(tool->arguments.positional[0]), size, &sample))
+    if (!take_sample(tool, of_registers, &sample))
         return false;
-    evidence.is_scant = size == SAMPLE_SMALL && !sample.is_whole;
     if (sample.all.count == 0)
         return sample.is_whole;
     evidence.values = of_registers ? sample.registers : sample.plain;
@@ -221,7 +244,7 @@ bool hint_at_empty_result(const struct tool *tool, struct shoal_bytes query)
             "none is a JSON object, and a query finds nothing else; load a table with --as-json\n",
             stderr);
     } else {
-        check_conditions(&evidence);
+        (void)check_conditions(&evidence);
     }
     return true;
 }

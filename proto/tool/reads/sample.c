@@ -80,6 +80,7 @@ void sample_fini(struct sample *sample)
     shoal_reply_fini(&sample->replies[0]);
     shoal_reply_fini(&sample->replies[1]);
     buffer_fini(&sample->views);
+    *sample = (struct sample){0};
 }
 
 /* --- the types of a field --- */

@@ -29,7 +29,7 @@ struct sample {
  * `ret_sample` must be all zeroes, and needs sample_fini either way. */
 MUST_CHECK bool sample_take(const struct tool *tool, struct shoal_bytes bucket,
                             enum sample_size size, struct sample *ret_sample);
-void sample_fini(struct sample *sample);
+void sample_fini(struct sample *sample); /* leaves it all zeroes */
 
 size_t sample_count_objects(struct values values);
 

@@ -149,7 +149,7 @@ static enum exit_code prepare_query(struct scan *scan)
 
 static void explain_empty_result(const struct scan *scan)
 {
-    if (scan->query.size > 0 &&
+    if (scan->query.size > 0 && !scan->tool->arguments.json &&
         hint_at_empty_result(scan->tool, shoal_view(scan->query.data, scan->query.size)))
         return;
     /* The prefix is left out, because with it the nodes might read all registers of the bucket. */

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A mistaken query is explained, and following the explanation leads to the right documents."""
 import json
-import pty
 import re
 import shlex
 import subprocess
@@ -11,7 +10,7 @@ from typing import Any
 import pytest
 
 from harness.admin import ROOT
-from harness.cluster import SHOAL, Cluster, Node, shoal, wait_until
+from harness.cluster import Cluster, Node, shoal, wait_until
 from harness.proxy import Proxy
 from harness.python_client import shoal as library
 
@@ -57,6 +56,16 @@ def expect_hint(node: Node, query: str, words: str, bucket: str = 'b') -> None:
     """A busy machine may miss the sample's deadline, so this repeats the query."""
     assert found(node, query, bucket) == []
     wait_until(f'{query} gives: {words}', lambda: words in run(node, f'scan {bucket} {query}').stderr)
+
+
+def expect_silence(node: Node | Proxy, query: str) -> None:
+    """If the sample comes too late, the tool may point to the bucket's registers instead."""
+    def is_silent() -> bool:
+        done = run(node, f'scan b {query} --no-route')
+        assert (done.returncode, done.stdout) == (0, '') and 'sample' not in done.stderr, done
+        return not done.stderr
+
+    wait_until(f'{query} is silent', is_silent)
 
 
 def where(**fields: object) -> str:
@@ -118,7 +127,7 @@ def test_values_that_are_no_objects_or_of_the_other_kind(cluster: Cluster) -> No
     node = start(cluster)
     node.call('put', 'rows', 'fiji', 'Fiji,Oceania')
     expect_hint(node, where(region='Oceania'), 'none is a JSON object', 'rows')
-    expect_hint(node, '--missing region --json', 'none is a JSON object', 'rows')
+    expect_hint(node, '--missing region', 'none is a JSON object', 'rows')
     for bucket in 'only', 'b':
         node.call('register_put', bucket, 'chad', '{"region": "Africa"}')
         expect_hint(node, where(region='Africa'), '--registers scans them', bucket)
@@ -144,31 +153,23 @@ def test_a_correct_query_without_matches_is_silent(cluster: Cluster) -> None:
                   where(tags='arctic'), '''--where '{"lakes.id": 2}' ''', where(king='Tupou'), where(isles=1),
                   where(coast=False), '--missing region', '--order-by region --starts-with X',
                   where(region='Asia') + ' --registers'):
-        # Only with --json is the tool also silent if the sample comes too late.
-        done = run(node, f'scan b {query} --json')
-        assert (done.returncode, done.stdout, done.stderr) == (0, '', ''), query
+        expect_silence(node, query)
     assert found(node, where(n=1), 'empty') == [] and run(node, f'scan empty {where(n=1)}').stderr == ''
 
 
-def test_only_a_person_at_a_terminal_gets_a_full_page_of_values(cluster: Cluster) -> None:
-    def at_a_terminal(query: str) -> str:
-        screen, terminal = pty.openpty()
-        with open(screen, 'rb', 0) as shown, open(terminal, 'wb', 0) as stderr:
-            subprocess.run([SHOAL, 'scan', 'b', *shlex.split(query), '--node', node.address], stderr=stderr,
-                           check=True)
-            stderr.write(b'end')
-            return str(shown.read(4096))
-
-    node = start(cluster, 'region', 'area', 'error')
+def test_a_full_page_of_values_is_fetched_only_after_a_likely_mistake(cluster: Cluster) -> None:
+    node = start(cluster, 'region', 'area', 'king')
     node.call('put_many', 'b', [[f'k{i}', '{"region": "Europe", "area": 1}'] for i in range(500)])
-    proxy = Proxy(node)
-    done = run(proxy, f'scan b {where(error="x")} --json --no-route')
-    assert (done.returncode, done.stdout, done.stderr) == (0, '', '')
-    assert {options['limit'] for *_, options in proxy.heard('list')} <= {10}
-    expect_hint(node, where(area='1'), 'holds numbers')
-    expect_hint(node, where(Region='Europe'), 'did you mean "region"?')
-    wait_until('the absent field is named',
-               lambda: '502 values, none has the field' in at_a_terminal(where(error='x')))
+
+    def limits(query: str) -> set[int]:
+        proxy = Proxy(node)
+        expect_silence(proxy, query)
+        return {options['limit'] for *_, options in proxy.heard('list') if options.get('return_body')}
+
+    assert limits(where(region='Asia')) <= {10}
+    assert not limits(where(king=1) + ' --json')
+    wait_until('a rare field is looked for in a full page', lambda: limits(where(king=1)) == {10, 1000})
+    expect_hint(node, where(area='1'), 'in a sample of 502 values')
 
 
 def test_the_list_shows_what_a_sample_has_in_each_field(cluster: Cluster) -> None:
