@@ -281,6 +281,7 @@ def test_a_marked_backup_is_a_failed_run_and_is_restored_only_by_its_number(clus
 
 def test_a_backup_without_registers_is_not_marked_for_the_commits_of_others(cluster):
     a, _, _ = open_accounts(cluster, purge_delay='1 h')
+    wait_counting(a)
     for key in range(100):
         a.call('put', 'mine', str(key), 'v', {'w': 3})
     backups = Backups(cluster, a)
@@ -303,6 +304,15 @@ def test_a_register_that_the_pass_has_missed_still_gets_its_backup_marked(cluste
     pages, proxy.edit = itertools.count(), commit_late
     taken = backups.take('mine', '--r', '1', code=3)
     assert taken['may_be_torn'] and taken['keys'] == 0
+
+
+def test_a_lost_watch_cannot_rule_out_registers(cluster):
+    a, = open_accounts(cluster, 'a')
+    wait_counting(a)
+    proxy, backups = through_proxy(cluster, a)
+    proxy.edit = lambda result: 'hold_ms' in result and proxy.heard('touched')[-1][0][1] and result.update(
+        state=LOST)
+    assert backups.take('mine', code=3)['may_be_torn']
 
 
 def test_a_cluster_without_transactions_is_never_held_or_marked_and_gets_no_warnings(cluster):
