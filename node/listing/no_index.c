@@ -78,7 +78,7 @@ static bool begins_with_word(const char *text, const char *word)
         if (*text != *word && *text != *word - 'a' + 'A')
             return false;
     }
-    return *text == '\0' || *text == ' ';
+    return *text == '\0' || *text == ' ' || *text == ',';
 }
 
 /* Whether the field is written with a direction, as in -created, "created DESC" or created:asc. */

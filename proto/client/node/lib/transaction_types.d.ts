@@ -50,13 +50,13 @@ export const op: {
    * with `ttlMs`, `keepTtl` or the expiry of a handle.
    */
   put<In extends RegisterBucket>(bucket: In, key: Data, value: RegisterInput<In>, options?: OpPutOptions): Op;
+  /** Adds 1 to a register that holds decimal digits. */
+  add(bucket: RegisterBucket, key: Data): Op;
   /**
    * Adds to a register that holds decimal digits. A sum below `min` or above `max` is a {@link Conflict}.
    * It needs no read, so on a busy register it succeeds where a put with `ifMatch` would have to try again.
    */
   add(bucket: RegisterBucket, key: Data, amount: number | bigint, options?: OpAddOptions): Op;
-  /** Adds 1 to a register that holds decimal digits. */
-  add(bucket: RegisterBucket, key: Data): Op;
   /** Removes a register's value. Without a condition, it also succeeds if there is none. */
   delete(bucket: RegisterBucket, key: Data, options?: OpDeleteOptions): Op;
   /**
