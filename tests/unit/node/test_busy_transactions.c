@@ -306,6 +306,46 @@ static void test_the_waiting_locks_of_a_silent_node_block_nobody(void **state)
     assert_orphans_block_nobody(formed(state, NULL), true, 2000);
 }
 
+/* Commits on one register through a node that the others take for silent, as if only their links to
+ * it were broken. Returns how many further attempts these commits have needed. */
+static uint64_t repeats_while_unreachable(struct fixture *f, unsigned machine, unsigned commits)
+{
+    const struct counters *counters = &node_of(f, machine)->env.counters;
+    const uint64_t before = counters->transaction_attempts;
+    uint32_t first = 0;
+
+    for (unsigned i = 0; i < commits; i++) {
+        char keys[32];
+        uint32_t request;
+
+        (void)snprintf(keys, sizeof(keys), "a z%u", i);
+        request = transact(f, machine, RPC_REGISTER_COMMIT, keys);
+        first = i == 0 ? request : first;
+        node_rig_run(&f->rig, i == 0 ? 50 : 0);
+    }
+    for (unsigned ms = 0; ms < 5000; ms++) {
+        for (unsigned other = (machine + 1) % 3; other != machine; other = (other + 1) % 3)
+            peer_of(&node_of(f, other)->peers, node_rig_id(machine))->interactive.down = true;
+        node_rig_run(&f->rig, 1);
+    }
+    assert_int_equal(count_with(f, first, commits, ""), commits);
+    assert_int_equal(counters->transactions_held, 0);
+    node_rig_run(&f->rig, 3000);
+    return counters->transaction_attempts - before - commits;
+}
+
+static void test_a_node_that_cannot_be_reached_still_gets_its_locks(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    uint64_t sent_back = 0;
+
+    for (unsigned machine = 0; machine < 3; machine++) {
+        assert_in_range(repeats_while_unreachable(f, machine, 20), 0, 5);
+        sent_back += repeats_while_unreachable(f, machine, 200);
+    }
+    assert_true(sent_back > 20);
+}
+
 /* The home "z" is absent, so the nodes have no room for it. Each coordinator dies a little later.
  */
 static void test_full_memory_keeps_no_guest_locked(void **state)
@@ -368,6 +408,7 @@ int main(void)
         TEST(test_a_commit_that_cannot_apply_does_not_end_as_unknown),
         TEST(test_the_waiting_locks_of_a_dead_node_block_nobody),
         TEST(test_the_waiting_locks_of_a_silent_node_block_nobody),
+        TEST(test_a_node_that_cannot_be_reached_still_gets_its_locks),
         TEST(test_full_memory_keeps_no_guest_locked),
         TEST(test_commits_add_no_registers_to_a_full_node),
     };
