@@ -306,13 +306,14 @@ def test_a_register_that_the_pass_has_missed_still_gets_its_backup_marked(cluste
     assert taken['may_be_torn'] and taken['keys'] == 0
 
 
-def test_a_lost_watch_cannot_rule_out_registers(cluster):
+@pytest.mark.parametrize('state', [BUSY, LOST])
+def test_only_a_quiet_watch_can_rule_out_registers(cluster, state):
     a, = open_accounts(cluster, 'a')
     wait_counting(a)
     proxy, backups = through_proxy(cluster, a)
     proxy.edit = lambda result: 'hold_ms' in result and proxy.heard('touched')[-1][0][1] and result.update(
-        state=LOST)
-    assert backups.take('mine', code=3)['may_be_torn']
+        state=state)
+    assert backups.take('mine', '--r', '1', code=3)['may_be_torn']
 
 
 def test_a_cluster_without_transactions_is_never_held_or_marked_and_gets_no_warnings(cluster):

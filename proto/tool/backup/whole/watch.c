@@ -162,7 +162,8 @@ void watch_fit_level(struct run *run, struct shoal_options *options)
     if (reads_most_regions(options))
         return;
     if (!reads_a_majority(options, run->owner_count)) {
-        run->watch.doubt = "it was read from less than a quorum";
+        if (!run->watch.doubt)
+            run->watch.doubt = "it was read from less than a quorum";
     } else if (run->watch.wide) {
         options->set = (options->set & ~(uint32_t)SHOAL_OPTION_R) | SHOAL_OPTION_CONSISTENCY;
         options->consistency = SHOAL_CONSISTENCY_QUORUM;
