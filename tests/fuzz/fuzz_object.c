@@ -42,7 +42,12 @@ static void use(struct object *object)
     context_of(&context, object);
     assert(context_covered(&context, object));
     object_delete(object, &context);
-    assert(object->version_count == 0);
+    /* A context leaves out the marks of trimming. No node gives a mark a value, but an input can.
+     */
+    for (unsigned i = 0; i < object->version_count; i++)
+        assert(actor_is_mark(object->versions[i].dot.actor));
+    if (object->version_count > 0)
+        return;
     object_strip(object);
     assert(object_empty(object));
 }
