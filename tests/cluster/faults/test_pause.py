@@ -49,8 +49,10 @@ def test_a_paused_node_is_routed_around_before_gossip_calls_it_dead(cluster):
     paused.pause()
     try:
         seconds = seconds_until_smooth(front, keys)
+        # If no request had to wait for the paused node, its silence has not been noticed yet.
+        wait_until('it is routed around',
+                   lambda: any(seen_as(node, paused.name)['routed_around'] for node in others))
         assert seen_as(front, paused.name)['state'] in ('alive', 'suspect')
-        assert any(seen_as(node, paused.name)['routed_around'] for node in others)
         healthy = [(node.name, other.name) for node in others for other in others
                    if node is not other and seen_as(node, other.name)['routed_around']]
         assert not healthy, healthy  # whoever waits for the paused one is not believed down itself
