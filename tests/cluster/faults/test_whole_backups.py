@@ -297,6 +297,9 @@ def test_a_register_that_the_pass_has_missed_still_gets_its_backup_marked(cluste
     def commit_late(result):
         if is_page(result) and next(pages) == 15:
             a.call('register_commit', transfer('mine'))
+            a.call('register_snapshot', [{'bucket': 'mine', 'key': key} for key in ACCOUNTS])  # waits for it
+        elif 'hold_ms' in result:
+            result['more'] = True  # The tool asks again at once, so its last question finds nothing new.
 
     a, _, _ = open_accounts(cluster)
     wait_counting(a)
