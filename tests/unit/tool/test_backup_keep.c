@@ -12,7 +12,8 @@
 #define MONDAY_2_MARCH_2026 UINT64_C(1772409600000)
 
 /* Backups are 8 hours apart, and the newest is from 12:00 on that Monday. `wanted` has a letter for
- * each, the newest first: k is kept, and a dot is not. The first `incomplete` lack damaged keys. */
+ * each, the newest first: k is kept, and a dot is not. `incomplete` has a bit for each one that
+ * lacks damaged keys. */
 static void check(const char *text, unsigned incomplete, const char *wanted)
 {
     struct keep_state state = {0};
@@ -23,7 +24,7 @@ static void check(const char *text, unsigned incomplete, const char *wanted)
     for (uint64_t i = 0; wanted[i]; i++) {
         const uint64_t ended_ms = MONDAY_2_MARCH_2026 + (12 - 8 * i) * 3600 * 1000;
 
-        found[i] = keep_decide(&rules, &state, ended_ms, i >= incomplete) ? 'k' : '.';
+        found[i] = keep_decide(&rules, &state, ended_ms, !(incomplete >> i & 1)) ? 'k' : '.';
     }
     assert_string_equal(found, wanted);
 }
@@ -45,25 +46,14 @@ static void test_each_rule_keeps_its_backups(void **state)
 static void test_the_newest_backup_without_damaged_keys_stays(void **state)
 {
     (void)state;
-    check("1", 4, "k...k.....");
+    check("1", 0xf, "k...k.....");
 }
 
-/* As above, the days begin at the first, third and sixth backup. Here the third and fourth are
- * incomplete. */
+/* The days begin at the first, third and sixth backup. The third and the fourth are incomplete. */
 static void test_each_period_keeps_its_last_whole_backup_too(void **state)
 {
-    struct keep_state seen = {0};
-    struct keep_rules rules;
-    char found[10] = "";
-
     (void)state;
-    assert_true(keep_parse("daily=3", &rules));
-    for (uint64_t i = 0; i < 9; i++) {
-        const uint64_t ended_ms = MONDAY_2_MARCH_2026 + (12 - 8 * i) * 3600 * 1000;
-
-        found[i] = keep_decide(&rules, &seen, ended_ms, i != 2 && i != 3) ? 'k' : '.';
-    }
-    assert_string_equal(found, "k.k.kk...");
+    check("daily=3", 1 << 2 | 1 << 3, "k.k.kk...");
 }
 
 static void test_minutes_that_may_be_months_remove_no_old_backup(void **state)
