@@ -13,7 +13,7 @@
 
 /* Backups are 8 hours apart, and the newest is from 12:00 on that Monday. `wanted` has a letter for
  * each, the newest first: k is kept, and a dot is not. `incomplete` has a bit for each one that
- * lacks damaged keys. */
+ * has left out keys because they were damaged. */
 static void check(const char *text, unsigned incomplete, const char *wanted)
 {
     struct keep_state state = {0};
