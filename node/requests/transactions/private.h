@@ -59,7 +59,7 @@ struct transaction {
     struct step base;  /* what all of its steps share */
     bool aborted;      /* it can never commit */
     bool committed;
-    /* The first item in the client's order whose lock was refused, if the home must be told. */
+    /* The first item in the client's order whose lock was refused. */
     const struct transaction_item *loser;
     enum register_verdict refusal;
     bool sent_back;    /* one of its locks was sent back, as by a backup's hold */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Sends a step to its register, and notes what its answer means for the transaction. The client is
- * answered from here, as soon as the outcome is known. */
+ * answered from here as soon as a step has failed, or the home has decided. */
 #include "node/requests/registers/proposer.h"
 #include "node/requests/transactions/private.h"
 #include "proto/msgpack/read.h"
@@ -82,24 +82,8 @@ static void take_error(struct requests *requests, struct transaction *txn,
 
 /* --- results --- */
 
-/* Whether an item before this one, in the client's order, could fail too. */
-static bool follows_a_condition(const struct transaction *txn, const struct transaction_item *item)
-{
-    for (const struct transaction_item *at = txn->items; at < txn->items + txn->count; at++) {
-        const struct register_request *write = &at->asked.write;
-
-        if (at->index < item->index &&
-            (write->condition != REGISTER_ALWAYS || write->action == REGISTER_ADD))
-            return true;
-    }
-    return false;
-}
-
-/* A refusal goes to the home unless it is certainly the answer. For a retry, an earlier attempt may
- * have committed, or may still arrive. And an earlier item counts only while it is locked, which
- * only the home can confirm. */
-static void take_lock(struct requests *requests, struct transaction *txn,
-                      struct transaction_item *item, struct register_outcome outcome)
+static void take_lock(struct transaction *txn, struct transaction_item *item,
+                      struct register_outcome outcome)
 {
     item->locked = outcome.verdict == REGISTER_DONE;
     if (item->locked || !is_needed(txn, item))
@@ -113,9 +97,7 @@ static void take_lock(struct requests *requests, struct transaction *txn,
         return;
     }
     txn->refusal = outcome.verdict;
-    txn->loser = txn->request.options.retry || follows_a_condition(txn, item) ? item : NULL;
-    if (!txn->loser)
-        transaction_refuse(requests, txn, outcome, item->index);
+    txn->loser = item;
 }
 
 /* The home no longer has the receipts from the time of the request's id. */
@@ -228,7 +210,7 @@ static void take_result(struct requests *requests, struct transaction *txn,
     if (txn->reads && txn->client && !keep_value(requests, txn, item, shown))
         return;
     if (item->step == STEP_LOCK)
-        take_lock(requests, txn, item, outcome);
+        take_lock(txn, item, outcome);
     else if (item->step == STEP_DECIDE || item->step == STEP_CONFIRM)
         take_decision(requests, txn, outcome);
 }
