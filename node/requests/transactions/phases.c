@@ -160,32 +160,22 @@ static bool end_peeks(struct requests *requests, struct transaction *txn)
     return true;
 }
 
-/* Whether an item before this one, in the client's order, could fail too. */
-static bool follows_a_condition(const struct transaction *txn, const struct transaction_item *item)
+/* This answer waits for the other locks, or for the deadline. Otherwise the client could send its
+ * next commit while this one's locks still wait, and so fill the queue of a busy register. */
+static void answer_certain_refusal(struct requests *requests, struct transaction *txn)
 {
-    for (const struct transaction_item *at = txn->items; at < txn->items + txn->count; at++) {
-        const struct register_request *write = &at->asked.write;
+    const struct transaction_item *item = txn->certain_loser;
 
-        if (at->index < item->index &&
-            (write->condition != REGISTER_ALWAYS || write->action == REGISTER_ADD))
-            return true;
-    }
-    return false;
+    if (!item)
+        return;
+    transaction_refuse(requests, txn,
+                       (struct register_outcome){.verdict = txn->refusal, .version = item->version},
+                       item->index);
 }
 
-/* A refusal goes to the home unless it is certainly the answer. For a retry, an earlier attempt may
- * have committed, or may still arrive. And an earlier item counts only while it is locked, which
- * only the home can confirm. Even a certain refusal is answered only now. Otherwise the client
- * could send its next commit while this one's locks still wait, and so fill their queues. */
 static bool end_locks(struct requests *requests, struct transaction *txn)
 {
-    if (txn->loser && !txn->request.options.retry && !follows_a_condition(txn, txn->loser)) {
-        transaction_refuse(
-            requests, txn,
-            (struct register_outcome){.verdict = txn->refusal, .version = txn->loser->version},
-            txn->loser->index);
-        txn->loser = NULL;
-    }
+    answer_certain_refusal(requests, txn);
     if (txn->aborted && !txn->loser)
         phases_begin_unlocks(requests, txn);
     else
@@ -293,6 +283,7 @@ void phases_fail_late(struct requests *requests, struct transaction *txn)
 
     if (!txn->client)
         return;
+    answer_certain_refusal(requests, txn);
     txn->failed = true;
     txn->loser = NULL;
     if (txn->phase == TRANSACTION_DECIDES && !txn->reads && !txn->aborted)

@@ -82,6 +82,22 @@ static void take_error(struct requests *requests, struct transaction *txn,
 
 /* --- results --- */
 
+/* Whether an item before this one, in the client's order, could fail too. */
+static bool follows_a_condition(const struct transaction *txn, const struct transaction_item *item)
+{
+    for (const struct transaction_item *at = txn->items; at < txn->items + txn->count; at++) {
+        const struct register_request *write = &at->asked.write;
+
+        if (at->index < item->index &&
+            (write->condition != REGISTER_ALWAYS || write->action == REGISTER_ADD))
+            return true;
+    }
+    return false;
+}
+
+/* A refusal goes to the home unless it is certainly the answer. For a retry, an earlier attempt may
+ * have committed, or may still arrive. And an earlier item counts only while it is locked, which
+ * only the home can confirm. */
 static void take_lock(struct transaction *txn, struct transaction_item *item,
                       struct register_outcome outcome)
 {
@@ -97,7 +113,9 @@ static void take_lock(struct transaction *txn, struct transaction_item *item,
         return;
     }
     txn->refusal = outcome.verdict;
-    txn->loser = item;
+    txn->loser = txn->request.options.retry || follows_a_condition(txn, item) ? item : NULL;
+    if (!txn->loser)
+        txn->certain_loser = item;
 }
 
 /* The home no longer has the receipts from the time of the request's id. */
@@ -239,7 +257,7 @@ void transactions_reply(struct requests *requests, const struct call_for *call,
 /* A `lock` or a `decide` must not take effect after the client's deadline. Cleaning up may. */
 static uint32_t timeout_of(const struct env *env, const struct transaction *txn)
 {
-    if (!txn->client)
+    if (!txn->client || txn->certain_loser)
         return CLEANUP_MS + 2 * txn->base.patience_ms;
     return (uint32_t)(txn->deadline_ms - MIN(txn->deadline_ms, env->now_ms));
 }

@@ -120,6 +120,26 @@ static void test_refused_commits_do_not_pile_up_at_a_busy_register(void **state)
     assert_string_equal(code(f, valid), "");
 }
 
+/* The queue at "k" lasts beyond the commit's deadline. */
+static void test_a_refused_commit_frees_its_locks_while_it_waits(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    uint32_t refused, put;
+
+    (void)commit_at_one_home(f, 200);
+    node_rig_run(&f->rig, 5);
+    f->options.set |= RPC_OPTION_TIMEOUT_MS;
+    f->options.timeout_ms = 100;
+    refused = transact(f, 0, RPC_REGISTER_COMMIT, "! b k");
+    node_rig_run(&f->rig, 20);
+    put = node_rig_put_register(&f->rig, 0, "b", text("0"));
+    node_rig_run(&f->rig, 20);
+    assert_string_equal(code(f, put), "");
+    assert_string_equal(code(f, refused), "no answer");
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(code(f, refused), "conflict");
+}
+
 static void test_waiting_steps_take_no_room_from_forwarded_requests(void **state)
 {
     struct fixture *f = formed(state, NULL);
@@ -422,6 +442,7 @@ int main(void)
         TEST(test_a_single_write_goes_between_the_commits_of_a_home),
         TEST(test_more_commits_than_a_cohort_holds_block_nobody),
         TEST(test_refused_commits_do_not_pile_up_at_a_busy_register),
+        TEST(test_a_refused_commit_frees_its_locks_while_it_waits),
         TEST(test_waiting_steps_take_no_room_from_forwarded_requests),
         TEST(test_an_older_commit_does_not_wait_for_a_younger_one),
         TEST(test_commits_of_the_same_age_do_not_wait_for_each_other),
