@@ -160,22 +160,8 @@ static bool end_peeks(struct requests *requests, struct transaction *txn)
     return true;
 }
 
-/* This answer waits for the other locks, or for the deadline. Otherwise the client could send its
- * next commit while this one's locks still wait, and so fill the queue of a busy register. */
-static void answer_certain_refusal(struct requests *requests, struct transaction *txn)
-{
-    const struct transaction_item *item = txn->certain_loser;
-
-    if (!item)
-        return;
-    transaction_refuse(requests, txn,
-                       (struct register_outcome){.verdict = txn->refusal, .version = item->version},
-                       item->index);
-}
-
 static bool end_locks(struct requests *requests, struct transaction *txn)
 {
-    answer_certain_refusal(requests, txn);
     if (txn->aborted && !txn->loser)
         phases_begin_unlocks(requests, txn);
     else
@@ -283,7 +269,6 @@ void phases_fail_late(struct requests *requests, struct transaction *txn)
 
     if (!txn->client)
         return;
-    answer_certain_refusal(requests, txn);
     txn->failed = true;
     txn->loser = NULL;
     if (txn->phase == TRANSACTION_DECIDES && !txn->reads && !txn->aborted)

@@ -61,7 +61,6 @@ struct transaction {
     bool committed;
     /* The first item in the client's order whose lock was refused, if the home must be told. */
     const struct transaction_item *loser;
-    const struct transaction_item *certain_loser; /* that item, if the home need not be told */
     enum register_verdict refusal;
     bool sent_back;    /* one of its locks was sent back, as by a backup's hold */
     uint64_t after_ms; /* the next attempt's id must be later than this */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Sends a step to its register, and notes what its answer means for the transaction. The client is
- * answered from here as soon as a step has failed, or the home has decided. */
+ * answered from here, as soon as the outcome is known. */
 #include "node/requests/registers/proposer.h"
 #include "node/requests/transactions/private.h"
 #include "proto/msgpack/read.h"
@@ -98,8 +98,8 @@ static bool follows_a_condition(const struct transaction *txn, const struct tran
 /* A refusal goes to the home unless it is certainly the answer. For a retry, an earlier attempt may
  * have committed, or may still arrive. And an earlier item counts only while it is locked, which
  * only the home can confirm. */
-static void take_lock(struct transaction *txn, struct transaction_item *item,
-                      struct register_outcome outcome)
+static void take_lock(struct requests *requests, struct transaction *txn,
+                      struct transaction_item *item, struct register_outcome outcome)
 {
     item->locked = outcome.verdict == REGISTER_DONE;
     if (item->locked || !is_needed(txn, item))
@@ -115,7 +115,7 @@ static void take_lock(struct transaction *txn, struct transaction_item *item,
     txn->refusal = outcome.verdict;
     txn->loser = txn->request.options.retry || follows_a_condition(txn, item) ? item : NULL;
     if (!txn->loser)
-        txn->certain_loser = item;
+        transaction_refuse(requests, txn, outcome, item->index);
 }
 
 /* The home no longer has the receipts from the time of the request's id. */
@@ -228,7 +228,7 @@ static void take_result(struct requests *requests, struct transaction *txn,
     if (txn->reads && txn->client && !keep_value(requests, txn, item, shown))
         return;
     if (item->step == STEP_LOCK)
-        take_lock(txn, item, outcome);
+        take_lock(requests, txn, item, outcome);
     else if (item->step == STEP_DECIDE || item->step == STEP_CONFIRM)
         take_decision(requests, txn, outcome);
 }
@@ -257,7 +257,7 @@ void transactions_reply(struct requests *requests, const struct call_for *call,
 /* A `lock` or a `decide` must not take effect after the client's deadline. Cleaning up may. */
 static uint32_t timeout_of(const struct env *env, const struct transaction *txn)
 {
-    if (!txn->client || txn->certain_loser)
+    if (!txn->client)
         return CLEANUP_MS + 2 * txn->base.patience_ms;
     return (uint32_t)(txn->deadline_ms - MIN(txn->deadline_ms, env->now_ms));
 }

@@ -23,7 +23,7 @@ static struct fixture *formed(void **state, void (*configure)(struct node_config
     return f;
 }
 
-/* Each key is a word of `keys`. A commit adds 1 to each, which fails for the key "!". */
+/* Each key is a word of `keys`. A commit adds 1 to each. */
 static uint32_t transact(struct fixture *f, unsigned machine, enum rpc_method method,
                          const char *keys)
 {
@@ -41,8 +41,6 @@ static uint32_t transact(struct fixture *f, unsigned machine, enum rpc_method me
         pack_bin(pack_key(&map, "key"), bytes_of(keys, size));
         if (method == RPC_REGISTER_COMMIT)
             pack_uint(pack_key(&map, "add"), 1);
-        if (keys[0] == '!')
-            pack_uint(pack_key(&map, "max"), 0);
         pack_map_close(&map);
         keys += size + 1;
     }
@@ -96,48 +94,6 @@ static void test_a_single_write_goes_between_the_commits_of_a_home(void **state)
 static void test_more_commits_than_a_cohort_holds_block_nobody(void **state)
 {
     assert_a_put_goes_between(formed(state, NULL), 600);
-}
-
-/* Twelve clients order what is sold out, each with one commit at a time. All orders also add to the
- * total "k". If a conflict left its lock waiting there, that queue would grow without an end. */
-static void test_refused_commits_do_not_pile_up_at_a_busy_register(void **state)
-{
-    struct fixture *f = formed(state, NULL);
-    uint32_t orders[12] = {0}, valid;
-
-    for (unsigned ms = 0; ms < 500; ms++) {
-        for (unsigned i = 0; i < ARRAY_SIZE(orders); i++) {
-            if (ms > 0 && !node_rig_code(&f->rig, orders[i]))
-                continue;
-            if (ms > 0)
-                assert_string_equal(code(f, orders[i]), "conflict");
-            orders[i] = transact(f, i % 3, RPC_REGISTER_COMMIT, "! k z");
-        }
-        node_rig_run(&f->rig, 1);
-    }
-    valid = transact(f, 0, RPC_REGISTER_COMMIT, "a k z");
-    node_rig_run(&f->rig, 200);
-    assert_string_equal(code(f, valid), "");
-}
-
-/* The queue at "k" lasts beyond the commit's deadline. */
-static void test_a_refused_commit_frees_its_locks_while_it_waits(void **state)
-{
-    struct fixture *f = formed(state, NULL);
-    uint32_t refused, put;
-
-    (void)commit_at_one_home(f, 200);
-    node_rig_run(&f->rig, 5);
-    f->options.set |= RPC_OPTION_TIMEOUT_MS;
-    f->options.timeout_ms = 100;
-    refused = transact(f, 0, RPC_REGISTER_COMMIT, "! b k");
-    node_rig_run(&f->rig, 20);
-    put = node_rig_put_register(&f->rig, 0, "b", text("0"));
-    node_rig_run(&f->rig, 20);
-    assert_string_equal(code(f, put), "");
-    assert_string_equal(code(f, refused), "no answer");
-    node_rig_run(&f->rig, 100);
-    assert_string_equal(code(f, refused), "conflict");
 }
 
 static void test_waiting_steps_take_no_room_from_forwarded_requests(void **state)
@@ -441,8 +397,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_a_single_write_goes_between_the_commits_of_a_home),
         TEST(test_more_commits_than_a_cohort_holds_block_nobody),
-        TEST(test_refused_commits_do_not_pile_up_at_a_busy_register),
-        TEST(test_a_refused_commit_frees_its_locks_while_it_waits),
         TEST(test_waiting_steps_take_no_room_from_forwarded_requests),
         TEST(test_an_older_commit_does_not_wait_for_a_younger_one),
         TEST(test_commits_of_the_same_age_do_not_wait_for_each_other),
