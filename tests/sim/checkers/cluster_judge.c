@@ -172,6 +172,8 @@ bool cluster_quiet(struct sim_cluster *cluster)
         const char *wrong;
         int key = -1;
 
+        if (now_us == since_us + REUNION_S * SECOND_US / 2)
+            driver_refresh_seeds(&cluster->driver);
         operator_tidy(cluster);
         wrong = unrest(cluster);
 
