@@ -85,12 +85,19 @@ def test_a_token_learns_only_of_its_own_buckets(cluster):
         needs('bucket', ask, app, b'', HOLD, ['carts.new', 'bank'])
 
 
+class TooSlow(Exception):
+    """A request has run out of time, although no hold was the cause."""
+
+
 def while_held(holder, buckets, check):
     """A hold is short, so `check` counts only if it has ended before the hold. Returns its result."""
     def attempt():
         wait_until('the rest ends', lambda: ask(holder, hold=RELEASE)['rest_ms'] == 0)
         full_rest_ms = 10 * ask(holder, hold=HOLD, buckets=buckets)['hold_ms']
-        result = check()
+        try:
+            result = check()
+        except TooSlow:
+            return False
         return ask(holder, b'no cursor')['rest_ms'] > 0.9 * full_rest_ms and [result]
 
     return wait_until('a check fits into a hold', attempt, 60)[0]
@@ -101,6 +108,8 @@ def outcome(node, *request):
         node.call(*request, {'timeout_ms': 100})
         return 'done'
     except Refused as error:
+        if error.code in ('timeout', 'unknown') and 'a backup has held' not in error.message:
+            raise TooSlow from error
         return error.message
 
 
