@@ -32,7 +32,7 @@ processor time or for --search-seconds. A seed that also fails without the mutan
 BUILD/found gets a line for each mutant that was caught, and --resume leaves those out. The output ends with
 `N passed, N failed`.
 
-Trying all mutants takes half an hour. --check takes a second, because it plants nothing: it only checks that
+Trying all mutants takes over an hour. --check takes a second, because it plants nothing: it only checks that
 each mutant still applies, and that its test exists. BUILD is then any configured build directory.
 """
 import argparse
