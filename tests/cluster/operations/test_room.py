@@ -187,6 +187,26 @@ def test_a_removal_ends_although_tombstones_leave_it_no_room(cluster):
             not isinstance(each, Refused) and each['values'] == [b'v'] for each in in_bursts(first, gets)))
 
 
+@pytest.mark.nightly
+@pytest.mark.one_loop('its memory_max is too small for seven loops')
+def test_two_remaining_owners_show_the_keys_that_the_full_one_lacks(cluster):
+    def is_stable():
+        for node in roomy, full:
+            assert all(each['values'] == [b'v'] for each in in_bursts(node, gets))
+        return 'stage=stable' in full.log().partition('stage=copying')[2]
+
+    roomy, full, lost = nodes = cluster.add_group('abc', partitions=64, **PURGING)
+    full.settings['memory_max'] = LEAST_MEMORY
+    wait_whole([node.start() for node in nodes])
+    lost.stop()
+    fill_with_tombstones(roomy, 'unavailable', 8)  # only one of the two owners takes new keys
+    assert failures(roomy, 'data', 3000, b'v', 1) == 0
+    gets = [('get', 'data', str(number)) for number in range(3000)]
+    command(roomy, 'remove c --lost --force')
+    wait_until('the removal ends', is_stable, 4 * SLOW_S)
+    wait_until('the full node has fetched them', lambda: full.status()['keys'] == roomy.status()['keys'])
+
+
 @pytest.mark.one_loop('its memory_max is too small for seven loops')
 def test_few_tombstones_are_purged_at_once_near_the_limit(cluster):
     node, = cluster.start('a', memory_max=LEAST_MEMORY, epoch_ms=3600000, purge_delay='500 ms')

@@ -138,6 +138,18 @@ static bool copies_later(struct sim_cluster *cluster, const struct epoch *epoch,
              !replica_votes(&node->replica, &(struct store_key){.partition = partition})));
 }
 
+/* When three owners become two, a majority is both of them, so one that tombstones have filled need
+ * not fetch the other's writes first. */
+static bool is_clogged_one_of_two(const struct sim_cluster *cluster, const struct epoch *epoch,
+                                  unsigned key, unsigned index)
+{
+    const unsigned owners = owners_of(cluster, epoch->to, key);
+
+    return excused(EXCUSE_COPY_DEFERRED, cluster->driver.machines[index].was_clogged &&
+                                             __builtin_popcount(owners) == 2 &&
+                                             !(owners & ~owners_of(cluster, epoch->from, key)));
+}
+
 /* When regions are added or removed, the owners that copy need the writes of all regions. */
 static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
 {
@@ -150,7 +162,8 @@ static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
             owners_of(cluster, epoch->to, key) & (heirs | ~owners_of(cluster, epoch->from, key));
 
         for (unsigned i = 0; i < cluster->driver.nodes; i++)
-            if (added >> i & 1 && !copies_later(cluster, epoch, key, i))
+            if (added >> i & 1 && !copies_later(cluster, epoch, key, i) &&
+                !is_clogged_one_of_two(cluster, epoch, key, i))
                 checker_copied(&cluster->checker, key, i, cluster->membership.entered_us, from_all);
     }
 }
