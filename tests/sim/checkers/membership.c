@@ -161,10 +161,11 @@ static void check_copied(struct sim_cluster *cluster, const struct epoch *epoch)
         const unsigned added =
             owners_of(cluster, epoch->to, key) & (heirs | ~owners_of(cluster, epoch->from, key));
 
-        for (unsigned i = 0; i < cluster->driver.nodes; i++)
+        for (unsigned i = 0; i < cluster->driver.nodes; i++) {
             if (added >> i & 1 && !copies_later(cluster, epoch, key, i) &&
                 !is_clogged_one_of_two(cluster, epoch, key, i))
                 checker_copied(&cluster->checker, key, i, cluster->membership.entered_us, from_all);
+        }
     }
 }
 
