@@ -2,8 +2,11 @@
 """The method `follow` on real nodes, without a library. The simulator has the faults (--followers)."""
 import itertools
 
+import pytest
+
 from harness.changes import command, newcomers
 from harness.cluster import refused, shoald, wait_delivered, wait_until, wait_whole
+from harness.faults import Faults
 from harness.loops import add_with_loops
 from harness.tokens import needs, start_with_tokens
 
@@ -155,3 +158,23 @@ def test_keep_deletes_takes_a_duration(tmp_path):
 
     assert 'keep_deletes = 36 h' in printed('36h').stdout
     assert 'must be a duration' in printed('yes').stderr
+
+
+@pytest.mark.nightly
+def test_a_stop_that_a_slow_disk_cuts_short_counts_as_a_crash(cluster):
+    node = cluster.add('a', stop_timeout='100 ms', expect=['a'])
+    faults = Faults(node)
+    wait_whole([node.start()])
+    follower = Follower(node)
+    node.call('put', 'b', 'k', 'v')
+    assert set(follower.changes(node)) == {'k'}
+    faults.sync_ms = 4000
+    node.process.terminate()
+    assert node.wait_ended() == 1 and 'stop-timeout' in node.log_end()
+    faults.sync_ms = 0
+    wait_whole([node.start()])
+    pages = [node.call('follow', 'b', follower.options)]
+    while not pages[-1]['caught_up']:
+        pages.append(node.call('follow', 'b', {'cursor': pages[-1]['cursor']}))
+    assert {page['reset_cause'] for page in pages if 'reset_cause' in page} == {'crash'}
+    assert [entry['key'] for page in pages for entry in page['entries']] == [b'k']
