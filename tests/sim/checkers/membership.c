@@ -193,7 +193,8 @@ static void print_owners(const struct sim_cluster *cluster, const struct epoch *
 }
 
 /* A machine is awaited from the members' first wish to remove it, until it is taken back or an
- * operator has removed it. */
+ * operator has removed it. After a cancel, it is awaited again if the members remove it after all.
+ */
 static void follow_returns(struct sim_cluster *cluster, const struct epoch *epoch)
 {
     struct membership *membership = &cluster->membership;
@@ -202,6 +203,8 @@ static void follow_returns(struct sim_cluster *cluster, const struct epoch *epoc
         const uint64_t id = cluster->driver.machines[i].id;
         const unsigned bit = 1U << i;
 
+        if (epoch_awaits_return(epoch, id))
+            membership->awaited |= membership->cancelled & bit;
         if (!(membership->awaited & bit))
             continue;
         cluster->absences.removals += epoch_awaits_return(epoch, id) && membership->listed & bit;
@@ -209,6 +212,7 @@ static void follow_returns(struct sim_cluster *cluster, const struct epoch *epoc
             cluster->absences.returns++;
             membership->given_up &= ~bit;
             membership->awaited &= ~bit;
+            membership->cancelled &= ~bit;
             memset(&membership->seen[i], 0, sizeof(membership->seen[i]));
         } else if (!epoch_has_member(epoch, id) && !epoch_awaits_return(epoch, id)) {
             membership->awaited &= ~bit;
@@ -313,8 +317,12 @@ static void note_removals(struct sim_cluster *cluster, const struct changes *cha
 
         /* An operator has cancelled the removal. The checkers have written the member off already,
          * so the operator must now remove it, like any lost member. */
-        if (change->kind == CHANGE_KEEP && index >= 0)
-            cluster->membership.awaited &= ~(1U << machine_of(cluster, change->id));
+        if (change->kind == CHANGE_KEEP && index >= 0) {
+            const unsigned bit = 1U << machine_of(cluster, change->id);
+
+            cluster->membership.cancelled |= cluster->membership.awaited & bit;
+            cluster->membership.awaited &= ~bit;
+        }
         if (!changes_remove_at(changes, i) ||
             (is_automatic && index >= 0 && latest->from->members[index].rev > number))
             continue;

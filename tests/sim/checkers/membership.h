@@ -18,9 +18,10 @@ struct membership {
     } seen[DRIVER_NODES]; /* of each control; all 0: not known */
     unsigned listed;      /* the machines that `epoch` has as members, by bit */
     unsigned ever_listed;
-    unsigned given_up; /* machines that some member has wanted removed as lost */
-    unsigned awaited;  /* of these: the members themselves decided that, so they may return */
-    unsigned changes;  /* completed: a move has ended, or a member was replaced */
+    unsigned given_up;  /* machines that some member has wanted removed as lost */
+    unsigned awaited;   /* of these: the members themselves decided that, so they may return */
+    unsigned cancelled; /* of these: they were awaited, until an operator cancelled the removal */
+    unsigned changes;   /* completed: a move has ended, or a member was replaced */
 };
 
 void membership_begin(struct sim_cluster *cluster);                    /* the cluster has formed */
