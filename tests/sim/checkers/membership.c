@@ -138,14 +138,16 @@ static bool copies_later(struct sim_cluster *cluster, const struct epoch *epoch,
              !replica_votes(&node->replica, &(struct store_key){.partition = partition})));
 }
 
-/* When three owners become two, a majority is both of them, so one that tombstones have filled need
- * not fetch the other's writes first. */
+/* When three owners in a single region become two, a majority is both of them. So one that
+ * tombstones have filled during this move need not fetch the other's writes first. */
 static bool is_clogged_one_of_two(const struct sim_cluster *cluster, const struct epoch *epoch,
                                   unsigned key, unsigned index)
 {
     const unsigned owners = owners_of(cluster, epoch->to, key);
+    const bool was_clogged =
+        cluster->driver.machines[index].clogged_in == cluster->membership.epoch->changed;
 
-    return excused(EXCUSE_COPY_DEFERRED, cluster->driver.machines[index].was_clogged &&
+    return excused(EXCUSE_COPY_DEFERRED, was_clogged && epoch->to->region_count == 1 &&
                                              __builtin_popcount(owners) == 2 &&
                                              !(owners & ~owners_of(cluster, epoch->from, key)));
 }
