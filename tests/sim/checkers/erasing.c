@@ -25,6 +25,7 @@ struct before {
     struct buffer bytes;
     struct object object;
     enum fate *fates; /* by version */
+    bool hides;       /* a value that must stay is hidden from readers with `lww` */
 };
 
 struct erasure {
@@ -33,7 +34,7 @@ struct erasure {
     bool *may_stay; /* by the ledger's number of a value */
     uint64_t wall_ms;
     unsigned overridden, records;
-    bool hides; /* a value that must stay is hidden from readers with `lww` */
+    bool must_report; /* some key hides a value */
     struct codec codec;
 };
 
@@ -166,9 +167,9 @@ static enum fate fate_of(struct erasure *erasure, unsigned key, const struct ver
     }
     if (version->expires_ms != 0 || count_attempts(object, version) > 1)
         return MAY_GO;
-    erasure->hides |= key < LEDGER_KEYS && object_stamp(object) != 0 &&
-                      object_stamp(object) >> 16 <= erasure->wall_ms &&
-                      !shows_with_lww(object, version);
+    erasure->keys[key].hides |= key < LEDGER_KEYS && object_stamp(object) != 0 &&
+                                object_stamp(object) >> 16 <= erasure->wall_ms &&
+                                !shows_with_lww(object, version);
     return MUST_STAY;
 }
 
@@ -341,6 +342,10 @@ static void check_survivors(struct erasure *erasure, unsigned key)
     struct before after = {0};
 
     read_key(erasure->cluster, key, &after);
+    /* If only late attempts had timestamps, a purge may have dropped them during the run. The other
+     * values are then ordinary siblings. */
+    erasure->must_report |=
+        before->hides && (!winner_lacks_lww(&before->object) || object_stamp(&after.object) != 0);
     for (unsigned i = 0; i < before->object.version_count; i++) {
         if (before->fates[i] == MUST_STAY &&
             !object_has_dot(&after.object, before->object.versions[i].dot))
@@ -358,9 +363,6 @@ static void judge(struct erasure *erasure, const struct compact_lead *lead)
 
     for (unsigned i = 0; i < lead->member_count; i++)
         kept_values += lead->members[i].report.kept_values;
-    if (erasure->hides && kept_values == 0)
-        checker_broken(&cluster->checker, PROMISE, -1,
-                       "shoal compact does not report a hidden value");
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         const struct machine *machine = &cluster->driver.machines[i];
 
@@ -372,6 +374,9 @@ static void judge(struct erasure *erasure, const struct compact_lead *lead)
         if (is_judged(key))
             check_survivors(erasure, key);
     }
+    if (erasure->must_report && kept_values == 0)
+        checker_broken(&cluster->checker, PROMISE, -1,
+                       "shoal compact does not report a hidden value");
     printf("  erasing: %u losers, %u records searched, %llu with hidden values\n",
            erasure->overridden, erasure->records, (unsigned long long)kept_values);
 }
