@@ -138,18 +138,19 @@ static bool copies_later(struct sim_cluster *cluster, const struct epoch *epoch,
              !replica_votes(&node->replica, &(struct store_key){.partition = partition})));
 }
 
-/* When three owners in a single region become two, a majority is both of them. So one that
- * tombstones have filled during this move need not fetch the other's writes first. */
+/* When a single region loses one of three owners for good, a majority is both of the others. So one
+ * that tombstones have filled during this move need not fetch the other's writes first. */
 static bool is_clogged_one_of_two(const struct sim_cluster *cluster, const struct epoch *epoch,
                                   unsigned key, unsigned index)
 {
     const unsigned owners = owners_of(cluster, epoch->to, key);
+    const unsigned survivors = owners_of(cluster, epoch->from, key) & cluster->membership.listed;
     const bool was_clogged =
         cluster->driver.machines[index].clogged_in == cluster->membership.epoch->changed;
 
     return excused(EXCUSE_COPY_DEFERRED, was_clogged && epoch->to->region_count == 1 &&
                                              __builtin_popcount(owners) == 2 &&
-                                             !(owners & ~owners_of(cluster, epoch->from, key)));
+                                             owners == survivors);
 }
 
 /* When regions are added or removed, the owners that copy need the writes of all regions. */
@@ -319,7 +320,7 @@ static void note_removals(struct sim_cluster *cluster, const struct changes *cha
 
         /* An operator has cancelled the removal. The checkers have written the member off already,
          * so the operator must now remove it, like any lost member. */
-        if (change->kind == CHANGE_KEEP && index >= 0) {
+        if (change->kind == CHANGE_KEEP && epoch_has_member(latest, change->id)) {
             const unsigned bit = 1U << machine_of(cluster, change->id);
 
             cluster->membership.cancelled |= cluster->membership.awaited & bit;
