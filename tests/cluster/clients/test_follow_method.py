@@ -162,19 +162,21 @@ def test_keep_deletes_takes_a_duration(tmp_path):
 
 @pytest.mark.nightly
 def test_a_stop_that_a_slow_disk_cuts_short_counts_as_a_crash(cluster):
-    node = cluster.add('a', stop_timeout='100 ms', expect=['a'])
+    node = cluster.add('a', expect=['a'])
     faults = Faults(node)
     wait_whole([node.start()])
     follower = Follower(node)
     node.call('put', 'b', 'k', 'v')
     assert set(follower.changes(node)) == {'k'}
-    faults.sync_ms = 4000
+    faults.sync_ms = 8000
+    node.call('put', 'b', 'unsynced', 'v')
     node.process.terminate()
-    assert node.wait_ended() == 1 and 'stop-timeout' in node.log_end()
+    node.wait_ended()
+    assert 'stopped clean=no' in node.log()
     faults.sync_ms = 0
     wait_whole([node.start()])
     pages = [node.call('follow', 'b', follower.options)]
     while not pages[-1]['caught_up']:
         pages.append(node.call('follow', 'b', {'cursor': pages[-1]['cursor']}))
     assert {page['reset_cause'] for page in pages if 'reset_cause' in page} == {'crash'}
-    assert [entry['key'] for page in pages for entry in page['entries']] == [b'k']
+    assert sorted(entry['key'] for page in pages for entry in page['entries']) == [b'k', b'unsynced']

@@ -191,9 +191,10 @@ def test_a_removal_ends_although_tombstones_leave_it_no_room(cluster):
 @pytest.mark.one_loop('its memory_max is too small for seven loops')
 def test_two_remaining_owners_show_the_keys_that_the_full_one_lacks(cluster):
     def is_stable():
+        has_ended = 'stage=stable' in full.log().partition('stage=copying')[2]
         for node in roomy, full:
             assert all(each['values'] == [b'v'] for each in in_bursts(node, gets))
-        return 'stage=stable' in full.log().partition('stage=copying')[2]
+        return has_ended
 
     roomy, full, lost = nodes = cluster.add_group('abc', partitions=64, **PURGING)
     full.settings['memory_max'] = LEAST_MEMORY
@@ -201,6 +202,7 @@ def test_two_remaining_owners_show_the_keys_that_the_full_one_lacks(cluster):
     lost.stop()
     fill_with_tombstones(roomy, 'unavailable', 8)  # only one of the two owners takes new keys
     assert failures(roomy, 'data', 3000, b'v', 1) == 0
+    assert full.status()['keys'] < roomy.status()['keys']
     gets = [('get', 'data', str(number)) for number in range(3000)]
     command(roomy, 'remove c --lost --force')
     wait_until('the removal ends', is_stable, 4 * SLOW_S)
