@@ -171,9 +171,9 @@ def test_a_stop_that_a_slow_disk_cuts_short_counts_as_a_crash(cluster):
     faults.sync_ms = 8000
     node.call('put', 'b', 'unsynced', 'v')
     node.process.terminate()
-    node.wait_ended()
-    assert 'stopped clean=no' in node.log()
+    wait_until('the stop is cut short', lambda: 'stopped clean=no' in node.log())
     faults.sync_ms = 0
+    assert node.wait_ended() == 0
     wait_whole([node.start()])
     pages = [node.call('follow', 'b', follower.options)]
     while not pages[-1]['caught_up']:

@@ -191,7 +191,10 @@ def test_a_removal_ends_although_tombstones_leave_it_no_room(cluster):
 @pytest.mark.one_loop('its memory_max is too small for seven loops')
 def test_two_remaining_owners_show_the_keys_that_the_full_one_lacks(cluster):
     def is_stable():
+        lacking = roomy.status()['keys'] - full.status()['keys']
         has_ended = 'stage=stable' in full.log().partition('stage=copying')[2]
+        if not has_ended:
+            gaps.append(lacking)
         for node in roomy, full:
             assert all(each['values'] == [b'v'] for each in in_bursts(node, gets))
         return has_ended
@@ -202,10 +205,11 @@ def test_two_remaining_owners_show_the_keys_that_the_full_one_lacks(cluster):
     lost.stop()
     fill_with_tombstones(roomy, 'unavailable', 8)  # only one of the two owners takes new keys
     assert failures(roomy, 'data', 3000, b'v', 1) == 0
-    assert full.status()['keys'] < roomy.status()['keys']
+    gaps = []  # how many keys the full node lacks, while the move lasts
     gets = [('get', 'data', str(number)) for number in range(3000)]
     command(roomy, 'remove c --lost --force')
     wait_until('the removal ends', is_stable, 4 * SLOW_S)
+    assert gaps[-1] > 100, 'the full node had room for the whole copy'
     wait_until('the full node has fetched them', lambda: full.status()['keys'] == roomy.status()['keys'])
 
 
