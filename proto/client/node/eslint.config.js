@@ -7,4 +7,6 @@ export default [
   { rules: { 'no-undef': 'off', eqeqeq: 'error', 'prefer-const': 'error' } },
   // Express knows an error handler by its four parameters, so some must stay unused.
   { rules: { 'no-unused-vars': ['error', { argsIgnorePattern: '^_' }] } },
+  // These errors explain their cause in words. A `cause` could reveal a token that was given as a file's name.
+  { files: ['**/lib/settings.js', '**/lib/tls.js'], rules: { 'preserve-caught-error': 'off' } },
 ];

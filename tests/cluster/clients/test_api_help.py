@@ -14,7 +14,7 @@ import pytest
 
 from harness.client_rules import CLIENTS, execute
 from harness.cluster import REQUEST_TIMEOUT_MS
-from harness.node_client import PACKAGE, install_tools
+from harness.node_client import PACKAGE, TYPESCRIPT_PARSER, install_tools
 from harness.python_client import shoal
 
 PYTHON = CLIENTS / 'python/shoal'
@@ -127,7 +127,7 @@ def test_pythons_examples_work(cluster, monkeypatch):
 def without_tsdoc(*paths):
     install_tools()
     return execute(PACKAGE, 'node', pathlib.Path(__file__).with_name('node_help.mjs'),
-                   PACKAGE / 'node_modules/typescript', *paths).split()
+                   TYPESCRIPT_PARSER, *paths).split()
 
 
 def test_only_the_planted_declarations_of_typescript_lack_help(tmp_path):

@@ -15,7 +15,7 @@ from harness import last_release
 from harness.client_rules import CLIENTS, execute
 from harness.cluster import Skipped
 from harness.go_client import build
-from harness.node_client import PACKAGE, install_tools
+from harness.node_client import TYPESCRIPT_PARSER, install_tools
 
 pytestmark = pytest.mark.upgrade
 
@@ -23,6 +23,8 @@ HELPERS = pathlib.Path(__file__).parent / 'interfaces'
 # Some changes are reported although they break no program, such as a raised limit or a wider type of a
 # parameter. Put a part of such a finding here, with the reason. Empty the list after a release.
 HARMLESS = []
+# The only steps by which a library may ask for a later version of its language. Empty it after a release.
+ALLOWED_STEPS = [('node/package.json', '18', '26')]
 
 
 def code_of(headers):
@@ -71,7 +73,8 @@ def raised_minimum(old, new, file, prefix):
     before, after = (re.search(prefix + r'([\d.]+)', (clients / file).read_text(), re.M)[1]
                      for clients in (old, new))
     is_raised = [*map(int, after.split('.'))] > [*map(int, before.split('.'))]
-    return [f'{file} asks for {after} instead of {before}'] if is_raised else []
+    is_allowed = (file, before, after) in ALLOWED_STEPS
+    return [f'{file} asks for {after} instead of {before}'] if is_raised and not is_allowed else []
 
 
 def compare_go(old, new, _):
@@ -83,7 +86,7 @@ def compare_go(old, new, _):
 def compare_typescript(old, new, _):
     install_tools()
     findings = execute(HELPERS, 'node', 'compare.mjs', old / 'node', new / 'node',
-                       PACKAGE / 'node_modules/typescript').splitlines()
+                       TYPESCRIPT_PARSER).splitlines()
     return findings + raised_minimum(old, new, 'node/package.json', '"node": ">=')
 
 
@@ -154,6 +157,7 @@ PLANTED = [
                           ('node/lib/client.js', r'\Z', 'export const more = 1;', None),
                           ('node/lib/request.js', r'^  isBulk\b', '  renamed', None),
                           ('node/index.d.ts', r'^export class Client {', r'\g<0> more(): void;', None)]),
+    (compare_typescript, [('node/package.json', r'">=\d+', '">=26.1', 'package.json asks for 26.1')]),
     (compare_python, [('python/shoal/_sync.py', r'def put\(self, ', r'\g<0>more: int, ', 'Client.put needs'),
                       ('python/shoal/_types.py', r'^    overwrite: .*?$', '', 'takes overwrite'),
                       ('python/shoal/_types.py', r'^class Sum:.*?^    value:',

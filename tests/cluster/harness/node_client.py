@@ -16,6 +16,8 @@ from harness.cluster import REQUEST_TIMEOUT_MS, SLOW_S
 from harness.proxy import spawn
 
 PACKAGE = pathlib.Path(os.environ['BUILD']) / 'node-client'
+# TypeScript 7 lacks the functions with which our scripts parse declarations, such as createSourceFile.
+TYPESCRIPT_PARSER = PACKAGE / 'node_modules/typescript6'
 NPM = 'npm', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'
 
 

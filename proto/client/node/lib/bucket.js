@@ -35,7 +35,7 @@ const EXACT_JSON = {
   },
 };
 
-/** @param {keyof KNOWN} method @param {Options} defaults */
+/** @param {keyof typeof KNOWN} method @param {Options} defaults */
 function defaultsFor(method, defaults) {
   return Object.fromEntries(Object.entries(defaults).filter(([name]) => KNOWN[method].includes(name)));
 }
@@ -158,7 +158,7 @@ export class BucketRegisters {
     return this.#registers.drop(this.#name, this.#options('register_drop', options));
   }
 
-  /** @param {keyof KNOWN} method @param {Options} [options] */
+  /** @param {keyof typeof KNOWN} method @param {Options} [options] */
   #options(method, options) {
     const [own, defaults] = [literal(KNOWN[method], options), defaultsFor(method, this.#defaults)];
     if (method === 'register_scan') checkCodec(this.#codec, own);
@@ -314,7 +314,7 @@ export class Bucket {
     return this.#client.drop(this.#name, this.#options('drop', options));
   }
 
-  /** Adds the defaults that make sense for this call. @param {keyof KNOWN} method @param {Options} [options] */
+  /** Adds the defaults that make sense for this call. @param {keyof typeof KNOWN} method @param {Options} [options] */
   #options(method, options) {
     const [own, defaults] = [literal(KNOWN[method], options), defaultsFor(method, this.#defaults)];
     const { context, expiresMs, overwrite = defaults.overwrite && !context } = given(own);

@@ -32,7 +32,7 @@ export function fieldList(fields) {
 
 /**
  * Repeats the request until it has taken effect. Returns false if it had nothing to change.
- * @param {(options: Options) => Request} newRequest @param {keyof GOALS} method
+ * @param {(options: Options) => Request} newRequest @param {keyof typeof GOALS} method
  * @param {Data} bucket @param {Buffer | string[]} subject the separator, or the fields @param {Options} [given]
  */
 export async function declare(newRequest, method, bucket, subject, given) {

@@ -202,7 +202,7 @@ export class Registers {
   }
 
   /**
-   * @template T @param {keyof KNOWN} method @param {[Data, Data]} names @param {unknown[]} params
+   * @template T @param {keyof typeof KNOWN} method @param {[Data, Data]} names @param {unknown[]} params
    * @param {Options | undefined} options @param {(answer: Answer) => T} resultOf
    */
   #write(method, names, params, options, resultOf) {
