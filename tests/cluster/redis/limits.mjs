@@ -29,7 +29,6 @@ const fastify = Fastify();
 await fastify.register(fastifyLimit, {
   timeWindow: HOUR_MS, max: 4, redis: db, keyGenerator: (request) => request.query.user });
 fastify.get('/', async () => '');
-// Its `inject` would do without a port, but needs a newer Node.js than Debian 12 has.
 const fastifyUrl = await fastify.listen({ host: '127.0.0.1', port: 0 });
 const keyv = createKeyv(url, { namespace: name });
 const cache = createCache({ stores: [keyv] });
