@@ -12,7 +12,6 @@ FROM debian:bookworm-slim AS compiler
 # does not optimise at all, which is meant for tests. docker-compose 1.29 passes an unset variable as
 # an empty one, so the default of BUILD_TYPE stands below.
 ARG BUILD_PGO=yes
-ARG BUILD_TYPE
 COPY deploy/install-packages /src/deploy/
 RUN /src/deploy/install-packages image
 
@@ -33,7 +32,7 @@ ARG BUILD_TYPE
 COPY --from=source /src /src
 # To mark edited files in --version, too: --build-arg SOURCE_COMMIT=$(proto/commit.sh)
 ARG SOURCE_COMMIT
-RUN SOURCE_COMMIT=${SOURCE_COMMIT:-$(cat /src/commit)} CC=$(command -v clang || echo gcc) \
+RUN SOURCE_COMMIT=${SOURCE_COMMIT:-$(cat /src/commit)} \
         /src/deploy/build /build --buildtype="${BUILD_TYPE:-release}" --auto-features=disabled && \
     install --strip /build/node/io/shoald /build/proto/client/shoal /usr/bin/
 

@@ -19,7 +19,8 @@ KINDS = 'lines', 'branches'
 
 def llvm(tool: str, *arguments: str | pathlib.Path) -> str:
     """Runs the version of the tool that belongs to the compiler."""
-    path = subprocess.check_output(['clang', f'-print-prog-name={tool}'], text=True).strip()
+    clang = subprocess.check_output([ROOT / 'deploy/build-helpers/find-compiler', 'clang'], text=True).strip()
+    path = subprocess.check_output([clang, f'-print-prog-name={tool}'], text=True).strip()
     return subprocess.check_output([path, *arguments], text=True, errors='replace')
 
 

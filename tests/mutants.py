@@ -126,9 +126,10 @@ class Copy:
         copy_tree(self.tree)
         linker = next(({'CC_LD': name} for name in ('lld', 'gold') if shutil.which(f'ld.{name}')), {})
         # gcc compiles faster than clang. A mutant may leave things unused.
+        compiler = subprocess.check_output([self.tree / 'deploy/build-helpers/find-compiler', 'gcc', 'clang'])
         setup = run([self.tree / 'deploy/configure', self.build, '-Doptimization=0',
                      '-Ddebug=false', '-Dwerror=true', '-Dc_args=-Wno-unused'], self.tree,
-                    env={**os.environ, 'CC': 'gcc', **linker})
+                    env={**os.environ, 'CC': compiler.decode().strip(), **linker})
         if setup.returncode != 0:
             sys.exit(setup.stdout)
         try:

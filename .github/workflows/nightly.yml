@@ -32,6 +32,9 @@ jobs:
       TESTS_SEEDS: 2000
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl git
+      - uses: actions/setup-node@v6  # Debian's Node.js is too old.
+        with:
+          node-version: 26
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # The suite `old-releases` builds them from the history.

@@ -26,6 +26,9 @@ jobs:
       DEBEMAIL: ${{ github.repository_owner }}@users.noreply.github.com
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates docker.io git
+      - uses: actions/setup-node@v6  # Debian's Node.js is too old.
+        with:
+          node-version: 26
       - uses: actions/checkout@v7
         with:
           persist-credentials: false

@@ -19,6 +19,9 @@ jobs:
     container: debian:12
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - uses: actions/setup-node@v6  # Debian's Node.js is too old.
+        with:
+          node-version: 26
       - uses: actions/checkout@v7
         with:
           persist-credentials: false

@@ -20,7 +20,7 @@ jobs:
     # That engine needs the host's control groups: with cgroup v2, a group that has processes, such as the
     # container's own, cannot pass its controllers on.
     container:
-      image: debian:12
+      image: ${{ matrix.suites == 'gcc' && 'gcc:16' || 'debian:12' }}  # Debian 12 lacks GCC 16.
       options: --privileged --init --cgroupns=host
       volumes: [/tmp]  # Docker cannot keep its layers on the overlay file system of a container.
     strategy:
@@ -31,7 +31,8 @@ jobs:
           - unit sim corpus
           - cluster
           - timed upgrade
-          - gcc slow slow-cluster surroundings
+          - gcc
+          - slow slow-cluster surroundings
           - compose
     env:
       SUITES: ${{ matrix.suites }}
@@ -44,6 +45,9 @@ jobs:
       CCACHE_MAXSIZE: 500M
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl git zstd
+      - uses: actions/setup-node@v6  # Debian's Node.js is too old.
+        with:
+          node-version: 26
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # The suite `upgrade` builds the last release from the history.

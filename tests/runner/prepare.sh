@@ -22,7 +22,7 @@ update_warnings()
 # configure BUILD: prepares the directory build/BUILD.
 configure()
 {
-    local tools=(CC=clang) options
+    local kinds=(clang) tools options compiler
     case $1 in
     test)
         # The sanitizers' reports need only line numbers, and any report ends the program. Saying so
@@ -32,7 +32,7 @@ configure()
         ;;
     quick)
         # gcc takes no longer for this much optimisation than clang takes for none.
-        tools=(CC=gcc) options=(-Doptimization=g)
+        kinds=(gcc clang) options=(-Doptimization=g)
         ;;
     seeds) options=(-Doptimization=2) ;;
     coverage)
@@ -40,6 +40,8 @@ configure()
             '-Dc_args=-fprofile-instr-generate -fcoverage-mapping -mllvm -runtime-counter-relocation')
         ;;
     esac
+    compiler=$(deploy/build-helpers/find-compiler "${kinds[@]}") || return
+    tools=("CC=$compiler")
     command -v ld.lld >/dev/null && tools+=(CC_LD=lld) # It links the many test programs faster.
     env "${tools[@]}" deploy/configure "build/$1" "${options[@]}" -Ddebug=false "-Dwerror=$(stops_at_warnings "$1")"
 }

@@ -53,7 +53,8 @@ pytest_all()
 
 linter_gcc()
 {
-    true # `prepare` would have failed at a warning.
+    # `prepare` would have failed at a warning. Without a recent gcc, it has used clang instead.
+    deploy/build-helpers/find-compiler gcc >/dev/null 2>&1 || { echo "gcc is skipped, because it is too old" && return 77; }
 }
 
 linter_mutants()

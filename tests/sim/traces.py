@@ -77,7 +77,8 @@ def write_tree(files: Files) -> None:
 
 def build(files: Files) -> None:
     write_tree(files)
-    env = {**os.environ, 'PATH': f'/usr/lib/ccache:{os.environ["PATH"]}', 'CC': 'gcc',
+    compiler = output_of(['deploy/build-helpers/find-compiler', 'gcc', 'clang'], ROOT).decode().strip()
+    env = {**os.environ, 'PATH': f'/usr/lib/ccache:{os.environ["PATH"]}', 'CC': compiler,
            'CCACHE_DEPEND': '1', 'CCACHE_NOHASHDIR': '1'}
     if shutil.which('ld.lld'):
         env['CC_LD'] = 'lld'

@@ -13,6 +13,7 @@ import pytest
 from harness.cluster import SHOAL, SHOALD, SLOW_S, environment
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
+FIND_COMPILER = ROOT / 'deploy/build-helpers/find-compiler'
 
 
 def execute(*command):
@@ -61,8 +62,7 @@ def test_a_build_does_not_need_liburing(cluster):
 @pytest.mark.nightly
 def test_a_moved_checkout_is_configured_again(cluster):
     old, new = cluster.directory / 'old', cluster.directory / 'new pläce'
-    (old / 'deploy').mkdir(parents=True)
-    shutil.copy(ROOT / 'deploy/configure', old / 'deploy')
+    shutil.copytree(ROOT / 'deploy', old / 'deploy', ignore=shutil.ignore_patterns('node_modules'))
     (old / 'meson.build').write_text("project('small')\n")
     execute(old / 'deploy/configure')
     old.rename(new)
@@ -73,6 +73,22 @@ def test_a_moved_checkout_is_configured_again(cluster):
     assert (new / 'build/release/build.ninja').stat().st_mtime_ns == configured
 
 
+@pytest.mark.parametrize('installed, kinds, found', [
+    ({'clang': '14.0.6', 'clang-22': '22.1.8', 'gcc': '16.2.0'}, 'clang gcc', 'clang-22'),
+    ({'clang': '14.0.6', 'gcc': '16.2.0'}, 'clang gcc', 'gcc'),
+    ({'clang': '23.1.0', 'gcc': '12'}, 'gcc clang', 'clang'),
+    ({'gcc': '15', 'gcc-16': '16'}, 'gcc', 'gcc-16'),
+    ({'clang': '21.1.0', 'gcc': '15'}, 'clang gcc', '')])
+def test_a_compiler_that_is_too_old_is_passed_over(tmp_path, installed, kinds, found):
+    for name, version in installed.items():
+        (tmp_path / name).write_text(f'#!/bin/sh\necho {version}\n')
+        (tmp_path / name).chmod(0o755)
+    done = subprocess.run([FIND_COMPILER, *kinds.split()], text=True, capture_output=True,
+                          env={'PATH': str(tmp_path)})
+    assert (done.stdout.strip(), done.returncode) == (found, 0 if found else 1)
+    assert found or 'needs clang 22 or gcc 16' in done.stderr
+
+
 def test_without_apt_the_libraries_are_checked_and_the_missing_ones_named(cluster):
     def install_packages(**variables):
         return subprocess.run([ROOT / 'deploy/install-packages'], text=True, capture_output=True,
@@ -80,7 +96,7 @@ def test_without_apt_the_libraries_are_checked_and_the_missing_ones_named(cluste
 
     programs = cluster.directory / 'bin'
     programs.mkdir()
-    for name in 'clang', 'meson', 'ninja', 'pkg-config', 'python3', 'dirname':
+    for name in execute(FIND_COMPILER, 'clang').strip(), 'meson', 'ninja', 'pkg-config', 'python3', 'dirname':
         (programs / name).symlink_to(shutil.which(name, path='/usr/bin:' + os.environ['PATH']))
     assert install_packages().returncode == 0
     (programs / 'ninja').unlink()
@@ -155,7 +171,7 @@ def test_the_build_trains_once_and_survives_a_failed_training(cluster):
             top.write(f"subdir('{program.parent}')\n")
 
     def optimises(wanted):
-        execute('env', 'CC=clang', f'BUILD_PGO={wanted}', tree / 'deploy/build')
+        execute('env', '--unset=CC', f'BUILD_PGO={wanted}', tree / 'deploy/build')
         commands = execute('ninja', '-C', tree / 'build/release', '-t', 'commands')
         assert ('-flto' in commands) == ('-fprofile-use' in commands)
         return '-flto' in commands

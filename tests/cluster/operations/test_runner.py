@@ -43,7 +43,7 @@ class Checkout:
         """Returns what it has said, and the suites that it has run."""
         (self.tree / 'build/ran').write_text('')
         done = subprocess.run(['sh', '-c', command], cwd=self.tree, text=True, capture_output=True,
-                              env={'PATH': '/usr/bin:/bin', 'HOME': str(self.tree)})
+                              env={'PATH': '/usr/local/bin:/usr/bin:/bin', 'HOME': str(self.tree)})
         assert done.returncode == code, done
         return done.stdout, {*(self.tree / 'build/ran').read_text().split()}
 
@@ -120,7 +120,9 @@ def test_the_harness_counts_what_it_hides():
 
 @pytest.mark.nightly
 def test_a_warning_fails_every_run_but_a_quick_one(checkout):
-    shutil.copy(ROOT / 'deploy/configure', checkout.tree / 'deploy')
+    (checkout.tree / 'deploy/build-helpers').mkdir()
+    for name in 'deploy/configure', 'deploy/build-helpers/find-compiler':
+        shutil.copy(ROOT / name, checkout.tree / name)
     for name in 'deploy/install-packages', 'tests/cluster/surroundings.py':
         (checkout.tree / name).parent.mkdir(exist_ok=True)
         shutil.copy(checkout.tree / 'tests/bare', checkout.tree / name)
