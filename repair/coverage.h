@@ -29,7 +29,7 @@ struct coverage {
         /* If set, the running comparison does not count for this partition. Index 0 is for the
          * comparison within this region, and 1 for that with another region. */
         bool spoiled[2];
-    } * partitions;
+    } *partitions;
     unsigned owned, recovering, untrusted, stale, incoming, uncopied; /* numbers of partitions */
     const uint64_t *appended;     /* the number of the store's last write; may be NULL */
     bool unsettled;               /* some member has not announced the epoch yet */

@@ -175,7 +175,7 @@ static void end_comparing(struct repair *repair, struct turns *turns)
     if (turns->far)
         turns->partners[turns->turn].differing = 0;
     if (turns->first.size == 0) {
-        turns->partners[turns->turn].differing &= (uint16_t) ~(1U << turns->sixteenth);
+        turns->partners[turns->turn].differing &= (uint16_t)~(1U << turns->sixteenth);
         coverage_end(&repair->coverage, other, sixteenth_of(turns->sixteenth), turns->begun_ms);
     }
     end_partner_turn(repair, turns);

@@ -30,7 +30,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 FOLDERS = ['proto', 'ring', 'gossip', 'repair', 'node', 'tests', 'deploy']
 GIT = ['git', '-c', 'safe.directory=*']  # root may test what another user checked out
-LINTERS = 'clang-format-14', 'clang-tidy-14', 'flake8', 'shellcheck'
+LINTERS = 'clang-format-22', 'clang-tidy-22', 'flake8', 'shellcheck'
 PASSED = pathlib.Path(os.environ.get('XDG_CACHE_HOME') or pathlib.Path.home() / '.cache', 'shoal-lint')
 INCLUDE = re.compile(rb'^\s*#\s*include\s*["<]([^">]+)', re.MULTILINE)
 INCLUDE_FOLDERS = ROOT, ROOT / 'proto/client', pathlib.Path('/usr/include')
@@ -39,7 +39,7 @@ FILES_PER_RUN = 20  # of clang-tidy
 WITHOUT_ANALYSER = ['--checks=-clang-analyzer-*']
 # A warning of clang-tidy, with the lines that quote the source and point into it.
 TOO_COMPLEX = re.compile(r"^(?P<file>.+):\d+:\d+: warning: function '(?P<function>\w+)' has cognitive "
-                         r'complexity .*\n(.*\n *\^\n)?', re.MULTILINE)
+                         r'complexity .*\n(.*\n[ |]*\^\n)?', re.MULTILINE)
 
 
 def run(command, cwd=ROOT):
@@ -54,7 +54,7 @@ def c_files():
 
 def misformatted(files: list[str]) -> list[str]:
     """Starting clang-format takes longer than a file does, so only a failed list is split."""
-    if run(['clang-format-14', '--dry-run', '-Werror', *files]).returncode == 0:
+    if run(['clang-format-22', '--dry-run', '-Werror', *files]).returncode == 0:
         return []
     half = len(files) // 2
     return misformatted(files[:half]) + misformatted(files[half:]) if half else files
@@ -136,7 +136,7 @@ def stamp_of(path: str, entry: dict[str, str], flags: list[str]) -> pathlib.Path
 
 
 def check_tidy(build: pathlib.Path, stamps: dict[str, pathlib.Path], flags: list[str]) -> tuple[bool, str]:
-    result = run(['clang-tidy-14', '--quiet', *flags, '-p', str(build), *stamps])
+    result = run(['clang-tidy-22', '--quiet', *flags, '-p', str(build), *stamps])
     findings = without_exempt(build, result.stdout)
     passed = result.returncode == 0 and 'warning:' not in findings
     if passed:
@@ -210,7 +210,7 @@ def main():
     for path in forgotten:
         print(f'{path}: no meson.build compiles it')
     for path in unformatted:
-        print(f'{path}: differs from what clang-format-14 -i makes of it')
+        print(f'{path}: differs from what clang-format-22 -i makes of it')
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         others = pool.submit(check_other_languages, build, only)
         checks = [pool.submit(check_tidy, build, stamps, flags) for stamps, flags in runs]

@@ -12,8 +12,8 @@ enum { REMAINS_RUN = 2 }; /* names the reports of a removed node; real runs have
 
 static_assert(COMPACT_OBSTACLE_SIZE <= UINT8_MAX + 1, "its length is sent in one byte");
 
-static void __attribute__((format(printf, 3, 4)))
-hinder(struct compact_report *report, bool is_final, const char *format, ...)
+static void __attribute__((format(printf, 3, 4))) hinder(struct compact_report *report,
+                                                         bool is_final, const char *format, ...)
 {
     va_list arguments;
 

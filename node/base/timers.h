@@ -16,7 +16,7 @@ struct timers { /* all zeroes is an empty heap */
     struct timers_entry {
         uint64_t at_ms;
         struct timer *timer;
-    } * at;
+    } *at;
 };
 
 /* Sets the timer's deadline, whether or not it had one. */

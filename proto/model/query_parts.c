@@ -15,10 +15,7 @@ static const char *const problems[] = {
     [FIELD] = "must be the name of a field, in UTF-8",
     [TEXT] = "must be text in UTF-8, and not empty"};
 
-#define PART(name, form)                                                                           \
-    {                                                                                              \
-#name, offsetof(struct query_parts, name), form                                            \
-    }
+#define PART(name, form) {#name, offsetof(struct query_parts, name), form}
 static const struct part {
     const char *name;
     size_t offset;

@@ -263,7 +263,7 @@ static void replace_owner(struct matching *m, unsigned partition, unsigned old, 
     while (owners[k] != old)
         k++;
     assert(k < m->counts[partition]);
-    owners[k] = (uint16_t) new;
+    owners[k] = (uint16_t)new;
     m->loads[old]--;
     m->loads[new]++;
 }

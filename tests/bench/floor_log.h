@@ -17,7 +17,7 @@ struct floor_log {
     struct floor_entry {
         uint64_t hash; /* 0: free */
         uint64_t offset : 40, size : 24;
-    } * index;
+    } *index;
     uint64_t index_mask, index_used;
     struct buffer chunk; /* appended since the last write */
     uint64_t size;       /* of the file */

@@ -3,9 +3,9 @@
 
 bool floor_scan(struct bytes *rest, struct bytes *ret_bytes)
 {
-    static const uint8_t widths[32] = {
-        [0x04] = 1, [0x05] = 2, [0x06] = 4, [0x0c] = 1, [0x0d] = 2, [0x0e] = 4, [0x0f] = 8,
-        [0x10] = 1, [0x11] = 2, [0x12] = 4, [0x13] = 8, [0x19] = 1, [0x1a] = 2};
+    static const uint8_t widths[32] = {[0x04] = 1, [0x05] = 2, [0x06] = 4, [0x0c] = 1, [0x0d] = 2,
+                                       [0x0e] = 4, [0x0f] = 8, [0x10] = 1, [0x11] = 2, [0x12] = 4,
+                                       [0x13] = 8, [0x19] = 1, [0x1a] = 2};
     const uint8_t *at = rest->data, *end = rest->data + rest->size;
 
     for (unsigned left = 1; left > 0; left--) {

@@ -36,7 +36,7 @@ struct coming_reads {
         uint64_t tag, offset, size;
         int error;
         bool in_order; /* the records that follow will probably be read soon */
-    } * at;
+    } *at;
     /* The reads before `next` are done, and those before `fetched` are prefetched. */
     unsigned next, fetched;
     unsigned count, capacity;

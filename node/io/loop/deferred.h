@@ -15,7 +15,7 @@ struct deferred_list {
     struct deferred_entry {
         struct effect effect; /* its `bytes_at` is an offset into the list's `bytes` */
         uint64_t order;
-    } * at;
+    } *at;
     struct buffer bytes;
     uint64_t first_write; /* the lowest write that an effect waits for; valid if count > 0 */
 };

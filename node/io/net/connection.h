@@ -145,7 +145,7 @@ struct connections {
         struct connection *connection; /* NULL: free */
         uint32_t generation;
         uint32_t next_free; /* the index of the next free slot plus 1, or 0 */
-    } * slots;
+    } *slots;
     uint32_t slot_count, first_free;
     struct id_list dirty, resumed, late, ended;
     uint64_t share_us; /* roughly how long one connection's messages may take in a turn */

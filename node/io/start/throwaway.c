@@ -288,8 +288,10 @@ static _Noreturn void become_gateway(const struct throwaway *cluster)
     (void)snprintf(http, sizeof(http), "%s:%u", cluster->open ? "0.0.0.0" : "127.0.0.1",
                    cluster->http_port);
     (void)snprintf(node, sizeof(node), "127.0.0.1:%u", cluster->ports[0][CLIENT_PORT]);
+    /* NOLINTNEXTLINE(clang-analyzer-unix.StdCLibraryFunctions): with -1, it changes nothing */
     (void)dup2(nothing, STDIN_FILENO);
     (void)dup2(nothing, STDOUT_FILENO);
+    /* NOLINTNEXTLINE(clang-analyzer-optin.taint.GenericTaint): the user names the tool */
     (void)execvpe(tool, words, no_variables);
     (void)fprintf(stderr,
                   "shoald: cannot run %s for the gateway: %s; set SHOALD_TOOL to the path of the "

@@ -131,7 +131,7 @@ static void write_fresh(char *cell, const struct survey_pair *pair)
 
 static void fill_row(const struct survey *survey, const struct survey_pair *pair, struct row *row)
 {
-    char(*cells)[CELL_SIZE] = row->cells;
+    char (*cells)[CELL_SIZE] = row->cells;
 
     (void)snprintf(cells[COLUMN_WRITE], CELL_SIZE, "%s", level_name(pair->write));
     (void)snprintf(cells[COLUMN_READ], CELL_SIZE, "%s", level_name(pair->read));

@@ -64,6 +64,7 @@ static bool add_name(struct path *path, struct bytes name)
     }
     if (index_field_parse(buffer_bytes(&text), room, &field))
         return false;
+    /* NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): an empty text is no field */
     memcpy(path->text, text.data, text.size);
     path->size = text.size;
     path->text[path->size] = '\0';

@@ -21,7 +21,7 @@ static struct {
     size_t value_size;
     struct last_put {
         uint8_t size, context[CONTEXT_SIZE_MAX];
-    } * puts; /* by record */
+    } *puts; /* by record */
     struct buffer requests;
     const struct pipeline *pipelines[CLIENTS];
 } driver;

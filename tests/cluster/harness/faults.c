@@ -52,7 +52,7 @@ static struct controls {
     int64_t gvisor;  /* not 0: TCP sockets tell as little as those of gVisor */
     /* What a shared folder may lack. If not 0, each is the errno of the call that needs it. */
     int64_t no_locks, no_directory_syncs, no_links, no_modes, no_file_syncs;
-} * controls;
+} *controls;
 
 __attribute__((constructor)) static void start(void)
 {

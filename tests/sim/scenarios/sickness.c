@@ -263,8 +263,8 @@ const struct verb sickness_verbs[SICKNESS_VERBS] = {
 /* A is the register's first owner, so it proposes unless it is known to be sick. */
 #define ALL_GO_AROUND_A "B C A sees_slow A; wait 3000; A B C serves_fast;"
 /* The first read only finds that its connection is gone. */
-#define TWO_RETURN      "A write; wait 200; A B C crash; A tear_log; A B start; wait 5000; A try_read;"
-#define A_STARTS_FULL   "A no_room; A kill; A start; A read_only;"
+#define TWO_RETURN "A write; wait 200; A B C crash; A tear_log; A B start; wait 5000; A try_read;"
+#define A_STARTS_FULL "A no_room; A kill; A start; A read_only;"
 
 const struct scenario scenarios_sickness[] = {
     {"sick_registers_slow_writes",

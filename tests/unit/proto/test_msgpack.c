@@ -79,10 +79,10 @@ static void test_writers_take_the_shortest_form(void **state)
 /* One value of each first byte that there is, with content where it has some. */
 static struct bytes example(unsigned first, uint8_t *data)
 {
-    static const uint8_t fixed[0x20] = {
-        [0x0a] = 4, [0x0b] = 8, [0x0c] = 1, [0x0d] = 2, [0x0e] = 4,
-        [0x0f] = 8, [0x10] = 1, [0x11] = 2, [0x12] = 4, [0x13] = 8,
-        [0x14] = 2, [0x15] = 3, [0x16] = 5, [0x17] = 9, [0x18] = 17};
+    static const uint8_t fixed[0x20] = {[0x0a] = 4, [0x0b] = 8, [0x0c] = 1, [0x0d] = 2,
+                                        [0x0e] = 4, [0x0f] = 8, [0x10] = 1, [0x11] = 2,
+                                        [0x12] = 4, [0x13] = 8, [0x14] = 2, [0x15] = 3,
+                                        [0x16] = 5, [0x17] = 9, [0x18] = 17};
     static const uint8_t lengths[0x20] = {
         [0x04] = 1, [0x05] = 2, [0x06] = 4, [0x07] = 1, [0x08] = 2, [0x09] = 4, [0x19] = 1,
         [0x1a] = 2, [0x1b] = 4, [0x1c] = 2, [0x1d] = 4, [0x1e] = 2, [0x1f] = 4};
@@ -99,8 +99,9 @@ static struct bytes example(unsigned first, uint8_t *data)
     else if (first >= 0xc0 && first <= 0xdf && lengths[first & 0x1f]) {
         data[lengths[first & 0x1f]] = 3;
         size += lengths[first & 0x1f] + (first >= 0xde ? 6 : 3) + (first >= 0xc7 && first <= 0xc9);
-    } else if (first >= 0xc0 && first <= 0xdf)
+    } else if (first >= 0xc0 && first <= 0xdf) {
         size += fixed[first & 0x1f];
+    }
     return bytes_of(data, size);
 }
 

@@ -28,7 +28,7 @@ static void fixture_fini(struct fixture *f)
     plan_fini(&f->plan);
 }
 
-#define FIXTURE             CLEANUP(fixture_fini) struct fixture f = {.epoch = first_epoch(3, PARTITIONS, 0)}
+#define FIXTURE CLEANUP(fixture_fini) struct fixture f = {.epoch = first_epoch(3, PARTITIONS, 0)}
 #define ADD(name, count)    ((struct asked){PLAN_REGION_ADD, name, count})
 #define COPIES(name, count) ((struct asked){PLAN_REGION_COPIES, name, count})
 #define REMOVE(name)        ((struct asked){PLAN_REGION_REMOVE, name, 0})

@@ -13,10 +13,10 @@ enum { SECOND_US = 1000000, EPOCH = 100 }; /* versions may jump to 101, 201, ...
 
 /* A request that begins in this second, and by default ends in the same. */
 #define OP(second, name, result, ...)                                                              \
-    {                                                                                              \
-        .begin_us = UINT64_C(second) * SECOND_US, .method = RPC_REGISTER_##name,                   \
-        .outcome = HISTORY_##result, __VA_ARGS__                                                   \
-    }
+    {.begin_us = UINT64_C(second) * SECOND_US,                                                     \
+     .method = RPC_REGISTER_##name,                                                                \
+     .outcome = HISTORY_##result,                                                                  \
+     __VA_ARGS__}
 #define PUT(second, written, n) OP(second, PUT, DONE, .version = (written), .value.number = (n))
 #define GET(second, shown, n)   OP(second, GET, DONE, .version = (shown), .value.number = (n))
 #define ABSENT(second)          GET(second, 0, 0)
@@ -126,7 +126,7 @@ static void test_a_later_request_settles_a_failed_write(void **state)
 {
     (void)state;
 #define FAILED(applied_s)                                                                          \
-    OP(2, PUT, UNKNOWN, .version = 2, .value.number = 8, .applied_us = (applied_s)*SECOND_US)
+    OP(2, PUT, UNKNOWN, .version = 2, .value.number = 8, .applied_us = (applied_s) * SECOND_US)
     FITS(PUT(1, 1, 7), FAILED(5), GET(4, 1, 7), GET(6, 2, 8));
     MISFITS(PUT(1, 1, 7), FAILED(3), GET(4, 1, 7), GET(6, 2, 8));
     FITS(OP(1, DELETE, DONE, .version = 1), FAILED(5), ABSENT(4), GET(6, 2, 8));

@@ -8,8 +8,8 @@
 
 #include <jansson.h>
 
-/* Whether a file that begins with `sample` holds JSON objects, whatever its extension is. */
-bool json_values_recognise(struct bytes sample);
+/* Whether a file that begins with `text` holds JSON objects, whatever its extension is. */
+bool json_values_recognise(struct bytes text);
 /* Whether the objects are in an array, or spread over lines. Otherwise each line is one object. */
 bool json_values_span_lines(struct bytes sample);
 

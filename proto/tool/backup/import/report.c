@@ -13,10 +13,10 @@ static void print_count(uint64_t count, const char *what, const char *advice)
 
 void import_report(const struct import_counts *counts, bool complete, bool as_json)
 {
-    static const char *const names[] = {
-        [FATE_STORED] = "stored",    [FATE_PRESENT] = "present", [FATE_EXPIRED] = "expired",
-        [FATE_KEPT] = "kept",        [FATE_REFUSED] = "refused", [FATE_UNCERTAIN] = "uncertain",
-        [FATE_REPEATED] = "repeated"};
+    static const char *const names[] = {[FATE_STORED] = "stored",    [FATE_PRESENT] = "present",
+                                        [FATE_EXPIRED] = "expired",  [FATE_KEPT] = "kept",
+                                        [FATE_REFUSED] = "refused",  [FATE_UNCERTAIN] = "uncertain",
+                                        [FATE_REPEATED] = "repeated"};
 
     if (as_json) {
         json_t *json = json_pack("{s:b, s:I, s:I}", "complete", complete, "conflicts",

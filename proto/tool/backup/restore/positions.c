@@ -40,7 +40,7 @@ void positions_add(struct positions *set, uint64_t position)
         set->file = temporary_open();
     if (!set->file || fwrite(set->last.data, set->last.size, 1, set->file) != 1 ||
         fflush(set->file) != 0)
-        set->error = errno ? errno : EIO;
+        set->error = errno ? errno : EIO; /* NOLINT(clang-analyzer-unix.Errno): hence EIO */
     set->run_count++;
     buffer_clear(&set->last);
 }

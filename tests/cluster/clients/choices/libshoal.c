@@ -93,7 +93,7 @@ static void flood(char *words)
     const char *kind = strtok(words, " ");
     const unsigned count = (unsigned)strtoul(strtok(NULL, " "), NULL, 10);
     const size_t size = strtoul(strtok(NULL, " "), NULL, 10);
-    char(*outcomes)[SHOAL_CODE_SIZE + 1] = calloc(count, sizeof(*outcomes));
+    char (*outcomes)[SHOAL_CODE_SIZE + 1] = calloc(count, sizeof(*outcomes));
     struct shoal_reply reply;
     int r = submit_all(kind, count, size, (unsigned)strtoul(strtok(NULL, " "), NULL, 10));
 

@@ -143,7 +143,7 @@ static void test_a_name_is_found_however_it_is_escaped(void **state)
         {"名前", "\\u540d\\u524d"}, {"😀x", "\\ud83d\\ude00x"},
         {"x😀", "x\\uD83D\\uDE00"}};
     static const char *const others[][2] = {
-        {"n", "\\n"},   {"ö", "\\u0136"}, {"ö", "\\u00f6x"},      {"öx", "\\u00f6"},
+        {"n", "\\n"},   {"ö", "\\u0136"},  {"ö", "\\u00f6x"},       {"öx", "\\u00f6"},
         {"ö", "\\uf6"}, {"😀", "\\ude00"}, {"😀", "\\ud83e\\ude00"}};
     char json[128];
 
