@@ -157,9 +157,9 @@ function faultOf({ code = '', message }, name) {
   if (message.includes(BROKEN_OFF)) {
     return ['broke off the TLS handshake: is TLS on there, and is it not overloaded?'];
   }
-  // An error of a write has OpenSSL's reason only in its message.
+  // An error of a write has OpenSSL's reason only in its message. Bun 1.4 writes it as TLSV1_ALERT_UNKNOWN_CA.
   const words = /SSL routines:[^:]*:([^:]+)/.exec(message)?.[1];
-  const fault = words?.replace(/.* alert /, '').toUpperCase().replaceAll(' ', '_') ?? code;
+  const fault = words?.replace(/.* alert |.*_ALERT_/, '').toUpperCase().replaceAll(' ', '_') ?? code;
   if (fault in CERTIFICATE_FAULTS) return [CERTIFICATE_FAULTS[fault], 'certificate'];
   if (fault in PROTOCOL_FAULTS) return [PROTOCOL_FAULTS[fault], 'tls'];
   if (words) return [`failed in TLS: ${words}`];
