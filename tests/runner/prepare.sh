@@ -80,16 +80,16 @@ fetch_for_cluster_tests()
 {
     # Debian has no MessagePack for Node.js, and no generator of clients for OpenAPI 3.
     [[ -d build/npm/node_modules/msgpackr ]] ||
-        quietly timeout 300 npm install --prefix build/npm --omit=optional --ignore-scripts msgpackr@2.1.4
+        quietly timeout 300 npm install --prefix build/npm --omit=optional --ignore-scripts msgpackr@2.1.6
     [[ -d build/openapi/node_modules/oazapfts ]] ||
         quietly timeout 300 npm install --prefix build/openapi --ignore-scripts oazapfts@7.5.0 \
-            @oazapfts/runtime@1.2.0 typescript@5.9.3
+            @oazapfts/runtime@1.2.0 typescript@7.1.2
     [[ -d build/jest/node_modules/jest ]] ||
         quietly timeout 300 npm install --prefix build/jest --ignore-scripts jest@30.5.2
     # The package `bun` would fetch four builds. This is the one for any processor of the architecture.
     [[ -d build/bun/node_modules/bun ]] ||
         quietly timeout 300 npm install --prefix build/bun --ignore-scripts \
-            "bun@npm:@oven/bun-linux-${HOSTTYPE/x86_64/x64-baseline}@1.3.14"
+            "bun@npm:@oven/bun-linux-${HOSTTYPE/x86_64/x64-baseline}@1.4.5"
     quietly unpack promtool prometheus
     quietly unpack nginx nginx
     quietly unpack haproxy haproxy

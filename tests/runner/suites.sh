@@ -54,7 +54,7 @@ pytest_all()
 linter_gcc()
 {
     # `prepare` would have failed at a warning. Without a recent gcc, it has used clang instead.
-    deploy/build-helpers/find-compiler gcc >/dev/null 2>&1 || { echo "gcc is skipped, because it is too old" && return 77; }
+    deploy/build-helpers/find-compiler gcc >/dev/null || return 77
 }
 
 linter_mutants()
@@ -210,10 +210,10 @@ suite_java()
     deploy/install-packages java && BUILD=build/quick pytest_marked java
 }
 
-# Debian 12 has no SDK of OpenTelemetry.
+# Debian 12 has no SDK of OpenTelemetry. This one for Node.js does not yet accept version 1.10 of the API.
 suite_tracing()
 {
-    quietly npm install --prefix build/tracing/npm --ignore-scripts @opentelemetry/api@1.9.0 \
+    quietly npm install --prefix build/tracing/npm --ignore-scripts @opentelemetry/api@1.9.1 \
         @opentelemetry/sdk-trace-node@2.12.2
     if [[ ! -e build/tracing/conda/bin/python ]] && command -v micromamba >/dev/null; then
         quietly micromamba create -y -p "$PWD/build/tracing/conda" -c conda-forge opentelemetry-sdk msgpack-python
@@ -317,9 +317,9 @@ suite_redis()
 {
     deploy/install-packages redis || return
     quietly npm install --prefix build/npm --omit=optional --ignore-scripts ioredis@6.2.0 redis@6.4.0 \
-        connect-redis@9.0.0 express@5.3.0 express-session@1.19.0 express-rate-limit@8.7.6 \
-        rate-limit-redis@6.0.1 rate-limiter-flexible@11.7.1 redlock@5.0.0-beta.2 redis-semaphore@5.8.0 \
-        fastify@5.12.10 @fastify/rate-limit@11.3.0 keyv@5.6.0 @keyv/redis@5.1.6 cache-manager@7.2.9
+        connect-redis@11.0.0 express@5.3.0 express-session@1.19.0 express-rate-limit@8.7.6 \
+        rate-limit-redis@6.0.2 rate-limiter-flexible@11.10.0 redlock@5.0.0-beta.2 redis-semaphore@6.0.0 \
+        fastify@5.12.10 @fastify/rate-limit@11.3.1 keyv@6.3.0 @keyv/redis@6.3.0 cache-manager@7.2.12
     if [[ ! -e build/conda/bin/flask ]] && command -v micromamba >/dev/null; then
         rm -rf build/conda
         quietly micromamba create -y -p "$PWD/build/conda" -c conda-forge valkey-server django redis-py \
