@@ -53,6 +53,9 @@ def check_go(_: pathlib.Path) -> Iterator[str]:
 
 def check_javascript(build: pathlib.Path) -> Iterator[str]:
     """The tools look for their packages beside the library, so they get a copy of it."""
+    if findings_of(ROOT, 'node', '-e', 'process.exit(Number(parseInt(process.versions.node) < 26))'):
+        yield 'the checks of JavaScript need Node.js 26 or later'
+        return
     copy = build / 'node-lint'
     shutil.rmtree(copy / 'lib', ignore_errors=True)
     shutil.copytree(CLIENTS / 'node', copy, dirs_exist_ok=True, ignore=shutil.ignore_patterns('node_modules'))

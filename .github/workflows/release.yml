@@ -25,8 +25,8 @@ jobs:
       DEBFULLNAME: ${{ github.repository_owner }}
       DEBEMAIL: ${{ github.repository_owner }}@users.noreply.github.com
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates docker.io git
-      - uses: actions/setup-node@v6  # Debian's Node.js is too old.
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates docker.io git libatomic1
+      - uses: actions/setup-node@v6  # Debian's Node.js is too old. This one needs libatomic1.
         with:
           node-version: 26
       - uses: actions/checkout@v7

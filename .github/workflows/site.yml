@@ -18,8 +18,8 @@ jobs:
       contents: read
     container: debian:12
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-      - uses: actions/setup-node@v6  # Debian's Node.js is too old.
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git libatomic1
+      - uses: actions/setup-node@v6  # Debian's Node.js is too old. This one needs libatomic1.
         with:
           node-version: 26
       - uses: actions/checkout@v7

@@ -210,7 +210,7 @@ suite_java()
     deploy/install-packages java && BUILD=build/quick pytest_marked java
 }
 
-# Debian 12 has no SDK of OpenTelemetry. This one for Node.js does not yet accept version 1.10 of the API.
+# Debian 12 has no SDK of OpenTelemetry. The SDK for Node.js does not yet accept version 1.10 of the API.
 suite_tracing()
 {
     quietly npm install --prefix build/tracing/npm --ignore-scripts @opentelemetry/api@1.9.1 \

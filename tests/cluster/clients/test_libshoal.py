@@ -125,7 +125,7 @@ def test_the_header_is_c99_and_cxx():
                       '#include <shoal_watch.h>\n#include <shoal_index.h>\n#include <shoal_transaction.h>\n'
                       'int main(void) { return shoal_version()[0] == 0 || shoal_text(0).size; }\n')
     installed().run(installed().compile(source, '-std=c99', *STRICT, '-Wstrict-prototypes'))
-    cxx = shutil.which('clang++') or shutil.which('g++')
+    cxx = shutil.which('clang++-22') or shutil.which('clang++') or shutil.which('g++')
     for standard in ('c++11', 'c++20'):
         run_program(cxx, f'-std={standard}', *STRICT, '-fsyntax-only', '-x', 'c++', source,
                     *installed().flags('--cflags'))
