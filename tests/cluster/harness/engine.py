@@ -21,6 +21,7 @@ from harness.cluster import Skipped, mounted
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BASE = 'debian:bookworm-slim'  # what deploy/Dockerfile begins with
 MIRROR = 'http://deb.debian.org/debian/'
+SECURITY_MIRROR = MIRROR.rstrip('/') + '-security/'
 TABLES = ['filter', 'nat']
 FORWARDING = pathlib.Path('/proc/sys/net/ipv4/ip_forward')
 BRIDGE = 'docker0'
@@ -32,9 +33,9 @@ PR_SET_PDEATHSIG = 1
 MAKE_BASE = r'''set -e
 mount -t tmpfs tmpfs "$TMPDIR"
 apt-config dump | grep '^Acquire::' >"$TMPDIR/99host"
-mmdebstrap --variant=apt --format=tar --aptopt="$TMPDIR/99host" --dpkgopt=force-unsafe-io bookworm "$1" "$2"
+mmdebstrap --variant=apt --format=tar --aptopt="$TMPDIR/99host" --dpkgopt=force-unsafe-io bookworm "$@"
 '''
-BASE_ARCHIVE = CACHE / 'bookworm.tar'
+BASE_ARCHIVE = CACHE / 'bookworm-with-updates.tar'
 
 _prctl = ctypes.CDLL(None).prctl
 
@@ -80,12 +81,16 @@ def make_base_archive(why_not_pulled):
         raise Missing(f'{BASE} cannot be pulled ({why_not_pulled}), and making it takes root and mmdebstrap')
     mirrors = run('apt-get', 'indextargets', '--format', '$(REPO_URI) $(RELEASE)',
                   'Component: main', 'Identifier: Packages', check=False).stdout.splitlines()
-    mirror = next((line.split()[0] for line in mirrors if line.endswith(' bookworm')), MIRROR)
+    # Debian's own image has the security updates too, and only they bring clang 22.
+    uris = {'bookworm': MIRROR, 'bookworm-security': SECURITY_MIRROR}
+    for suite, usual in uris.items():
+        uris[suite] = next((line.split()[0] for line in mirrors if line.endswith(f' {suite}')), usual)
+    sources = [f'deb {uri} {suite} main' for suite, uri in uris.items()]
     CACHE.mkdir(parents=True, exist_ok=True)
     unfinished = BASE_ARCHIVE.with_suffix('.new')
     with tempfile.TemporaryDirectory(prefix='shoal-base-') as directory:
         run('unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-c',
-            MAKE_BASE, 'sh', unfinished, mirror, env={**os.environ, 'TMPDIR': directory})
+            MAKE_BASE, 'sh', unfinished, *sources, env={**os.environ, 'TMPDIR': directory})
     unfinished.replace(BASE_ARCHIVE)
 
 
