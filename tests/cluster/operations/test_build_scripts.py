@@ -181,7 +181,8 @@ def test_the_build_trains_once_and_survives_a_failed_training(cluster):
     for program in map(pathlib.Path, ('tests/bench/bench_core', 'node/io/shoald', 'proto/client/shoal')):
         (tree / program.parent).mkdir(parents=True)
         (tree / program.parent / 'a.c').write_text('int main(void) { return 0; }')
-        (tree / program.parent / 'meson.build').write_text(f"executable('{program.name}', 'a.c')")
+        (tree / program.parent / 'meson.build').write_text(
+            f"executable('{program.name}', link_whole: static_library('a', 'a.c'))")
         with open(tree / 'meson.build', 'a') as top:
             top.write(f"subdir('{program.parent}')\n")
 
