@@ -386,6 +386,8 @@ static uint64_t recalled_in(const struct agreement *agreement, const struct memb
 {
     const struct epoch *epoch = agreement->epoch;
 
+    if (agreement->is_newcomer)
+        return 0;
     for (unsigned i = 0; counts->members >= 2 && i < agreement->heard_count; i++) {
         const struct heard *peer = &agreement->heard[i];
 

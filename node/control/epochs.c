@@ -365,6 +365,7 @@ void control_run_epochs(struct control *control)
         control_schedule_epochs(control, rehearsal_step(&control->rehearsal, control));
         agreement->awaits_links = awaits_links(control);
     }
+    agreement->is_newcomer = !control->epoch;
     agreement_step(agreement);
     control_commit(control);
     if (control->formed && control->standing == STANDING_GOOD)
