@@ -13,6 +13,7 @@
 
 enum {
     STEP_MS = 100,
+    LAG_MS = 500, /* a member that is behind with an epoch when it fails is away from then on */
     SETTLE_MS = 10000, /* so that a restart is over, and is not counted toward a crash loop */
 };
 
@@ -69,10 +70,10 @@ bool restarts_run(struct sim_cluster *cluster, unsigned victim)
     printf("  restarts: %u in %u ms, with a give_up_after of %u ms\n", restarts, away_ms, after_ms);
     /* Only a distrust that still lasts is an excuse. A further restart has changed its reason. */
     torn &= distrusting(driver, DISTRUST_CUT) | distrusting(driver, DISTRUST_EARLIER);
-    if (away_ms < after_ms || (away_ms > 3 * after_ms && !excused(EXCUSE_TORN_LOG, torn != 0))) {
-        checker_broken(&cluster->checker, 23, -1, "node %u is %s", victim,
-                       away_ms < after_ms ? "given up too soon" : "not given up");
-    }
+    if (away_ms + LAG_MS < after_ms)
+        checker_broken(&cluster->checker, 23, -1, "node %u is given up too soon", victim);
+    else if (away_ms > 3 * after_ms && !excused(EXCUSE_TORN_LOG, torn != 0))
+        checker_broken(&cluster->checker, 23, -1, "node %u is not given up", victim);
     driver->config.give_up_after_ms = usual_ms;
     absences_set_clients(cluster, false);
     return !cluster->checker.failed;
