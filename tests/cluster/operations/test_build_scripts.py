@@ -77,11 +77,13 @@ def test_a_moved_checkout_is_configured_again(cluster):
 def test_a_build_directory_of_0_14_gets_c23_and_keeps_its_options(cluster):
     tree = cluster.directory / 'tree'
     shutil.copytree(ROOT / 'deploy', tree / 'deploy', ignore=shutil.ignore_patterns('node_modules'))
-    (tree / 'a.c').touch()
-    for standard, compiler, options in ('gnu17', 'CC=cc', ['--prefix=/opt/mine']), ('gnu2x', 'CC=', []):
+    (tree / 'a.c').write_text('int main(void) {}')
+    tuned = ['--prefix=/opt/mine', '-Db_pgo=use', '-Db_lto=true']
+    for standard, compiler, options in ('gnu17', 'CC=cc', tuned), ('gnu2x', 'CC=', []):
         (tree / 'meson.build').write_text(f"project('small', 'c', default_options: 'c_std={standard}')\n"
                                           "executable('a', 'a.c')\n")
         execute('env', compiler, tree / 'deploy/configure', tree / 'build', *options)
+    execute('ninja', '-C', tree / 'build')
     listed = json.loads(execute('meson', 'introspect', '--buildoptions', tree / 'build'))
     kept = {each['name']: each['value'] for each in listed}
     assert (kept['c_std'], kept['prefix']) == ('gnu2x', '/opt/mine')

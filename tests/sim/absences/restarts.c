@@ -2,8 +2,8 @@
  *
  * With --restarts, the other members restart in turn while one is away. Each gets a give_up_after
  * that is longer than the pauses between the restarts, and longer than that of the rest. The absent
- * member must be given up within three times that setting, but not before it has passed once
- * (promise 23 of checkers/checker.h). */
+ * member must be given up within three times that setting, but not before it has passed once,
+ * less LAG_MS (promise 23 of checkers/checker.h). */
 #include "node/machine.h"
 #include "tests/sim/absences/stages.h"
 #include "tests/sim/checkers/excuses.h"
