@@ -110,7 +110,9 @@ static void use_register(struct bytes bytes)
     assert(register_outlook(bytes, &outlook) == valid);
     if (!valid)
         return;
-    assert(outlook.deleted == !register_has_value(&record));
+    /* A transaction still needs its intent or decision, so such a record is no tombstone. */
+    assert(outlook.deleted ==
+           (!register_has_value(&record) && !register_state_has_transaction(record.state)));
     register_encode(&record, &again);
     assert(bytes_equal(buffer_bytes(&again), bytes));
     for (unsigned action = REGISTER_GET; action <= REGISTER_ADD; action++)
