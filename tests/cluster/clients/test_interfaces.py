@@ -22,9 +22,9 @@ pytestmark = pytest.mark.upgrade
 HELPERS = pathlib.Path(__file__).parent / 'interfaces'
 # Some changes are reported although they break no program, such as a raised limit or a wider type of a
 # parameter. Put a part of such a finding here, with the reason. Empty the list after a release.
-HARMLESS = []
-# The only steps by which a library may ask for a later version of its language. Empty it after a release.
-ALLOWED_STEPS = [('node/package.json', '18', '26')]
+HARMLESS = [
+    'node/package.json asks for 26 instead of 18',  # users have Node.js 26, and their programs need no change
+]
 
 
 def code_of(headers):
@@ -73,8 +73,7 @@ def raised_minimum(old, new, file, prefix):
     before, after = (re.search(prefix + r'([\d.]+)', (clients / file).read_text(), re.M)[1]
                      for clients in (old, new))
     is_raised = [*map(int, after.split('.'))] > [*map(int, before.split('.'))]
-    is_allowed = (file, before, after) in ALLOWED_STEPS
-    return [f'{file} asks for {after} instead of {before}'] if is_raised and not is_allowed else []
+    return [f'{file} asks for {after} instead of {before}'] if is_raised else []
 
 
 def compare_go(old, new, _):
