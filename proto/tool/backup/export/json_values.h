@@ -8,7 +8,7 @@
 
 #include <jansson.h>
 
-/* Whether a file that begins with `text` holds JSON objects, whatever its extension is. */
+/* Whether a file holds JSON objects, judged by its first bytes (`text`), not by its extension. */
 bool json_values_recognise(struct bytes text);
 /* Whether the objects are in an array, or spread over lines. Otherwise each line is one object. */
 bool json_values_span_lines(struct bytes sample);
