@@ -163,9 +163,32 @@ static uint64_t far_wait_us(const struct sim_cluster *cluster, int differing_key
                : 0;
 }
 
+/* A move must keep to `repair_bytes_per_second`. Returns how long the fullest node then needs to
+ * send its data to each member once. */
+static uint64_t rate_limit_us(const struct sim_cluster *cluster)
+{
+    const struct driver *driver = &cluster->driver;
+    const uint64_t rate = driver->config.repair_bytes_per_s;
+    uint64_t most = 0;
+
+    if (rate == 0)
+        return 0;
+    for (unsigned i = 0; i < driver->nodes; i++) {
+        uint64_t bytes = 0;
+
+        if (!driver_serving(&driver->machines[i]))
+            continue;
+        for (unsigned partition = 0; partition < cluster->partitions; partition++)
+            bytes += running_sum(cluster, i, partition).bytes;
+        most = MAX(most, bytes);
+    }
+    return most * (unsigned)__builtin_popcount(driver->members) * SECOND_US / rate;
+}
+
 bool cluster_quiet(struct sim_cluster *cluster)
 {
     const uint64_t since_us = cluster->heap.now_us;
+    const uint64_t reunion_us = REUNION_S * SECOND_US + rate_limit_us(cluster);
     uint64_t united_us = since_us;
 
     for (uint64_t now_us = since_us; cluster_run(cluster, now_us); now_us += POLL_US) {
@@ -183,7 +206,7 @@ bool cluster_quiet(struct sim_cluster *cluster)
             wrong = unrepaired(cluster, &key);
         if (!wrong)
             break;
-        if (united_us > since_us + REUNION_S * SECOND_US ||
+        if (united_us > since_us + reunion_us ||
             now_us > united_us + REPAIR_S * SECOND_US + far_wait_us(cluster, key))
             checker_broken(&cluster->checker, 6, key, "%.1f s after the faults, %s",
                            (double)(now_us - since_us) / 1e6, wrong);
