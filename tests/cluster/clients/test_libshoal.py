@@ -84,9 +84,13 @@ def declared():
     return set(re.findall(r'\b(shoal_\w+)\(', text))
 
 
+def is_of_sanitizer(symbol):
+    return symbol.startswith(('___asan_', '__odr_asan_', '__unnamed_'))
+
+
 def symbols(*command):
-    return {line.split()[-1] for line in run_program('nm', *command).stdout.splitlines()
-            if len(line.split()) == 3}
+    rows = [line.split() for line in run_program('nm', *command).stdout.splitlines()]
+    return {row[2] for row in rows if len(row) == 3 and not is_of_sanitizer(row[2])}
 
 
 @without_coverage
@@ -103,9 +107,9 @@ def test_the_library_has_no_state_of_its_own():
     """The table of lookups is used only after shoal_allow_threads."""
     listed = run_program('nm', '-f', 'sysv', installed().libraries / 'libshoal.a').stdout
     rows = [[cell.strip() for cell in line.split('|')] for line in listed.splitlines()]
-    found = [row[0] for row in rows if len(row) == 7 and not row[0].startswith('__unnamed_') and
+    found = [row[0] for row in rows if len(row) == 7 and not is_of_sanitizer(row[0]) and
              re.match(r'\.t?(data|bss)(?!\.rel\.ro)|\*COM\*', row[6])]
-    assert len(rows) > 100 and found == ['lookups'], found  # what a sanitizer remembers has no name
+    assert len(rows) > 100 and found == ['lookups'], found
 
 
 def test_what_is_installed_is_complete():
