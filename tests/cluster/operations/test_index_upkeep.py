@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Real nodes keep their secondary indexes through restarts, changes of loops and changes of members."""
+import itertools
 import json
 
 from harness.admin import ask, give_admin_port, metrics, start_with_admin, wait_advice
@@ -66,9 +67,19 @@ def test_a_new_member_takes_over_part_of_an_index_of_tags(cluster: Cluster) -> N
     wait_until('the new node is seen', lambda: len(old.status()['members']) == 2)
     added = shoal('add', 'b', '--wait', '--node', old.address, timeout=SLOW_S)
     assert added.returncode == 0, added.stderr
-    wait_until('each entry is at one node', lambda: (entries(old) or 0) + (entries(new) or 0)
-               == DOCUMENTS * TAGS and entries(new))
-    assert old.call('indexes', 'b')['indexes'][0]['bytes'] < .8 * before
+    wait_until('each key is at one node', lambda: old.status()['keys'] + new.status()['keys'] == DOCUMENTS)
+    kept, taken = old.status()['keys'], new.status()['keys']
+    assert kept > 0 and taken > 0
+    wait_until('the new node has indexed its keys', lambda: entries(new) == taken * TAGS)
+    # A node sweeps an index when the keys erased since the last sweep exceed an eighth of those that are
+    # left. So if a sweep ran late in the handover, the few keys that were erased after it keep their entries.
+    wait_until('the old node has swept its index',
+               lambda: kept * TAGS <= entries(old) <= (kept + kept // 8) * TAGS)
+    assert old.call('indexes', 'b')['indexes'][0]['bytes'] < before
+    for node, tag in itertools.product([old, new], range(TAGS)):
+        query = json.dumps({'where': {'tags': f'secret-{tag}'}})
+        page = node.call('scan', 'b', {'query': query, 'limit': 1000})
+        assert [entry['key'] for entry in page['entries']] == sorted(b'k%d' % i for i in range(DOCUMENTS))
 
 
 def test_a_build_reads_compressed_records(cluster: Cluster) -> None:
