@@ -193,8 +193,10 @@ def test_files_beside_the_log_are_missed_by_name(cluster):
                         ('cluster', 'cluster'), ('identity', 'identity')):
         path = node.data / name
         kept, mode = path.read_bytes(), path.stat().st_mode
+        damaged = bytearray(kept)
+        damaged[len(kept) // 2] ^= 0xff
         path.chmod(0o600)
-        path.write_bytes(kept[:len(kept) // 2] + b'\xff' + kept[len(kept) // 2 + 1:])
+        path.write_bytes(damaged)
         path.chmod(mode)
         result = shoald('--config', node.write_config())
         assert result.returncode == 1 and words in result.stderr, (name, result)
