@@ -8,6 +8,7 @@ import shutil
 import pytest
 
 from harness.cluster import Refused, refused, shoald, wait_delivered, wait_until, wait_whole
+from harness.damage import flip_bits
 
 pytestmark = pytest.mark.quick
 
@@ -193,10 +194,8 @@ def test_files_beside_the_log_are_missed_by_name(cluster):
                         ('cluster', 'cluster'), ('identity', 'identity')):
         path = node.data / name
         kept, mode = path.read_bytes(), path.stat().st_mode
-        damaged = bytearray(kept)
-        damaged[len(kept) // 2] ^= 0xff
         path.chmod(0o600)
-        path.write_bytes(damaged)
+        flip_bits(path, len(kept) // 2, 0xff)
         path.chmod(mode)
         result = shoald('--config', node.write_config())
         assert result.returncode == 1 and words in result.stderr, (name, result)

@@ -17,6 +17,7 @@ from harness.backups import Backups, call_all
 from harness.c_programs import run_program
 from harness.cluster import (SHOAL, SLOW_S, TOOL, Skipped, environment, mounted, obey_modes, wait_until,
                              wait_whole)
+from harness.damage import flip_bits
 from harness.faults import Faults
 from harness.named_hosts import named_hosts
 from harness.purging import FAST, wait_purged
@@ -24,12 +25,6 @@ from harness.restoring import content, each_kind, send
 
 DAY_S = 86400
 FRAME_SIZE = 128 << 10
-
-
-def flip(path, at):
-    data = bytearray(path.read_bytes())
-    data[at] ^= 1
-    path.write_bytes(data)
 
 
 def export(backups, *flags):
@@ -55,7 +50,7 @@ def test_a_bad_byte_costs_at_most_the_keys_of_one_frame(cluster):
         second = 48 + int.from_bytes(good[44:48], 'little')
         frame = FRAME_SIZE // 30_000 + 2
         for at, most in (9, 0), (44, frame), (second + 2, frame), (second + 99, frame), (-1, frame):
-            flip(data, at)
+            flip_bits(data, at)
             found, said = export(backups)
             assert found.items() <= whole.items() and len(whole) - len(found) <= most, (at, said)
             assert f'damaged files: {len(whole) - len(found)}\n' in said, said
@@ -64,7 +59,7 @@ def test_a_bad_byte_costs_at_most_the_keys_of_one_frame(cluster):
             data.write_bytes(changed)
             assert len(export(backups)[0]) >= least
         data.write_bytes(good)
-        flip(data.with_suffix('.index'), -1)
+        flip_bits(data.with_suffix('.index'), -1)
         found, said = export(backups)
         assert found == whole and 'index is damaged' in said, said
 
@@ -84,12 +79,12 @@ def test_lost_keys_are_named_and_what_is_in_doubt_replaces_nothing(cluster):
     whole, _ = export(backups)
     data, = set(backups.path.glob('data/*.data')) - first
     index, good = data.with_suffix('.index'), data.read_bytes()
-    flip(data, -1)
+    flip_bits(data, -1)
     report = backups.json('restore', code=2)
     assert (report['missing'], report['unchanged']) == (1, len(keys) - 2), report
     assert report['missing_keys'] == [
         {'bucket': 'YnVja2V0', 'key': base64.b64encode(changed.encode()).decode()}]
-    flip(index, -1)
+    flip_bits(index, -1)
     before = content(node)
     backups.refuses('both an index and its data', 'restore', '--overwrite')
     assert content(node) == before
@@ -102,14 +97,14 @@ def test_lost_keys_are_named_and_what_is_in_doubt_replaces_nothing(cluster):
 def test_a_damaged_manifest_blocks_only_its_own_backup(cluster):
     node, backups = start_for_backups(cluster, 50)
     ends = [backups.take()['ended_ms'] for _ in range(4)]
-    flip(backups.manifest(4), -1)
+    flip_bits(backups.manifest(4), -1)
     assert backups.json('restore', '--at', ends[1])['backup'] == 2
     assert backups.json('restore', code=3)['backup'] == 3
     backups.refuses('choose with --at 3 or --at 4', 'restore', '--exact')
     backups.refuses('nothing was removed', 'backups', '--keep', 1)
     assert backups.take('--keep', 1)['number'] == 5
     assert backups.numbers('--delete', 4) == backups.numbers('--verify') == [5]
-    flip(backups.manifest(5), -1)
+    flip_bits(backups.manifest(5), -1)
     assert backups.take_exact()['number'] == 6
 
 

@@ -9,6 +9,7 @@ import pytest
 from harness.changes import command, newcomers, wait_away
 from harness.cluster import shoald, wait_until, wait_whole
 from harness.compression import document, put_documents, ratio, wait_compressed
+from harness.damage import flip_bits
 from harness.full_disks import SETTINGS, assert_too_large, disk
 from harness.reloading import reload
 from harness.soak_faults import in_bursts
@@ -22,12 +23,6 @@ def check_documents(node, count, quorum):
 
 def dictionaries(node):
     return sorted(node.data.rglob('*.dict'))
-
-
-def damage(path):
-    data = bytearray(path.read_bytes())
-    data[200] ^= 1
-    path.write_bytes(data)
 
 
 @pytest.mark.nightly
@@ -46,9 +41,9 @@ def test_it_is_switched_on_and_off_and_lost_dictionaries_are_made_good(cluster):
 
     for node in nodes:
         node.stop()
-    damage(dictionaries(one)[0])
+    flip_bits(dictionaries(one)[0], 200)
     for path in dictionaries(both):
-        damage(path)
+        flip_bits(path, 200)
     checked = shoald('--check', one.data)
     assert checked.returncode == 0 and '1 files of dictionaries are damaged' in checked.stdout, checked
     checked = shoald('--check', both.data)
