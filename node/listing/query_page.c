@@ -240,8 +240,9 @@ struct rpc_options query_get_options(const struct page *page)
     if (asked->set & RPC_OPTION_CONSISTENCY) {
         options.set |= RPC_OPTION_CONSISTENCY;
         options.consistency = asked->consistency;
-    } else if (asked->set & RPC_OPTION_R || asked->consistency != CONSISTENCY_NONE) {
-        /* A bucket's level has raised `r`, which counts only this region (page_quorums.c). */
+    } else if (asked->r != RPC_QUORUM_MAJORITY) {
+        /* The query or its bucket's level has set `r`, which counts only this region
+         * (page_quorums.c). */
         options.set |= RPC_OPTION_R | RPC_OPTION_PR;
         options.r = options.pr = asked->r;
     } else {

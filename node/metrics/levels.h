@@ -8,8 +8,9 @@
 
 /* A request that names no level counts under the number of nodes that it waited for, which is its
  * `r` or `w`. The first rows are for 1, 2, 3, and 4 or more nodes, and the levels follow. The
- * numbers of the rows are on the wire (node/io/admin/figures.h). */
-enum { LEVEL_NUMBER_ROWS = 4, LEVEL_ROWS = LEVEL_NUMBER_ROWS + CONSISTENCY_END - 1 };
+ * numbers of the rows are on the wire (node/io/admin/figures.h). `sloppy_quorum` has no row,
+ * because the libraries send it as numbers. */
+enum { LEVEL_NUMBER_ROWS = 4, LEVEL_ROWS = LEVEL_NUMBER_ROWS + CONSISTENCY_EACH_QUORUM };
 
 /* The numbers are on the wire: only append. */
 enum level_count {

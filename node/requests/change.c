@@ -36,7 +36,7 @@ void change_fail_read(struct requests *requests, struct request *request, enum r
                                         .retry_after_ms =
                                             error == RPC_INCOMPLETE ? RPC_UNSAID : RETRY_LATER_MS};
     const struct quorum_origin origin =
-        options_origin(requests, request, lacks_pr ? RPC_OPTION_PR : RPC_OPTION_R);
+        options_origin(request, lacks_pr ? RPC_OPTION_PR : RPC_OPTION_R);
 
     request_fail(requests, request, error, &details,
                  "%s reads first, and fewer than %s%d %s answered%s", what, origin.label,

@@ -20,7 +20,7 @@ enum request_next solo_refuse(struct requests *requests, struct request *request
         option = RPC_OPTION_W;
     return request_fail(requests, request, RPC_UNAVAILABLE, &details,
                         "the write needs %u nodes, but this node reaches no other member%s", needed,
-                        options_origin(requests, request, option).text);
+                        options_origin(request, option).text);
 }
 
 void solo_mark(struct requests *requests, struct object_change *change)

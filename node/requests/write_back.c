@@ -179,13 +179,12 @@ static enum request_next fail(struct requests *requests, struct request *request
                                         .retry_after_ms = RETRY_LATER_MS};
     const enum rpc_error error = request->write_back.overloaded ? RPC_OVERLOADED : RPC_UNAVAILABLE;
 
-    return request_fail(requests, request, late ? RPC_TIMEOUT : error, &details,
-                        "a later get could miss this result unless %d owners have it%s; those "
-                        "that %s it: %d%s",
-                        details.needed,
-                        request->preflist.other_owners ? " before and after the key's move" : "",
-                        late ? "took" : "can take", details.got,
-                        options_origin(requests, request, RPC_OPTION_PR).text);
+    return request_fail(
+        requests, request, late ? RPC_TIMEOUT : error, &details,
+        "a later get could miss this result unless %d owners have it%s; those "
+        "that %s it: %d%s",
+        details.needed, request->preflist.other_owners ? " before and after the key's move" : "",
+        late ? "took" : "can take", details.got, options_origin(request, RPC_OPTION_PR).text);
 }
 
 /* Whether to ask all owners. This node's copy is tried first, because it needs no round trip. If

@@ -21,13 +21,15 @@
 
 #include "node/requests/private.h"
 
-/* Whether the request is a get at a level that promises monotonic reads. */
+/* Whether the request is a get at a level that promises monotonic reads. Its own numbers replace
+ * that promise, but those of its bucket's section do not, as long as a majority is left. */
 static inline bool write_back_applies(const struct request *request)
 {
-    const enum consistency level = quorums_read_level(&request->options);
+    const enum consistency level = request->options.consistency;
 
     return level != CONSISTENCY_NONE && level != CONSISTENCY_ONE &&
            level != CONSISTENCY_LOCAL_ONE && 2 * request->pr > request->preflist.list.owner_count &&
+           !(request->options.set & (RPC_OPTION_N | RPC_OPTION_R | RPC_OPTION_PR)) &&
            !request->writes && request->reading.hint_for == 0;
 }
 

@@ -12,6 +12,7 @@ static const char *const names[CONSISTENCY_END] = {
     [CONSISTENCY_LOCAL_ONE] = "local_one",
     [CONSISTENCY_LOCAL_QUORUM] = "local_quorum",
     [CONSISTENCY_EACH_QUORUM] = "each_quorum",
+    [CONSISTENCY_SLOPPY_QUORUM] = "sloppy_quorum",
 };
 
 const char *consistency_name(enum consistency level)

@@ -22,12 +22,15 @@ enum consistency {
     CONSISTENCY_LOCAL_ONE,
     CONSISTENCY_LOCAL_QUORUM,
     CONSISTENCY_EACH_QUORUM,
+    /* It stands for the defaults of `r`, `w`, `pr` and `pw`, and is replaced by them early: in a
+     * request by rpc_options_spell_out_sloppy, and in the settings by CONSISTENCY_NONE. */
+    CONSISTENCY_SLOPPY_QUORUM,
     CONSISTENCY_END
 };
 
 /* For messages and help texts. */
 #define CONSISTENCY_NAMES                                                                          \
-    "any, one, two, three, quorum, all, local_one, local_quorum or each_quorum"
+    "any, one, two, three, quorum, all, local_one, local_quorum, each_quorum or sloppy_quorum"
 
 /* Returns the name in lower case. For CONSISTENCY_NONE that is "none", which cannot be parsed. */
 const char *consistency_name(enum consistency level);

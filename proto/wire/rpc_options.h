@@ -25,6 +25,12 @@ MUST_CHECK int rpc_decode_integer(const char *what, const struct packed *value, 
  * enum rpc_outcome. */
 MUST_CHECK int rpc_options_decode(struct reader *reader, enum rpc_method method,
                                   struct rpc_options *options, struct rpc_refusal *ret_refusal);
+/* If the request names the level `sloppy_quorum`, replaces it by those of its quorums that the
+ * method takes and the request does not name: a majority for `r` and `w`, and 1 for `pr` and `pw`.
+ * A node of 0.15 understands those too. rpc_options_decode does this by itself. */
+void rpc_options_spell_out_sloppy(struct rpc_options *options, enum rpc_method method);
+/* Whether this is a write that needs no read, and so takes neither `r` nor `pr`. */
+bool rpc_options_skip_read(const struct rpc_options *options, enum rpc_method method);
 /* Packs the names and values of the options in `which`, without the head of a map. */
 void rpc_options_encode(const struct rpc_options *options, uint64_t which, struct buffer *buffer);
 /* Copies the values of the options in `which`, and leaves `set` as it is. */

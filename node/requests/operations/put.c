@@ -48,15 +48,16 @@ static uint64_t put_hash_content(const struct request *request)
 }
 
 /* Whether an overwrite must fail because its read has missed the consistency level, which promises
- * to replace the earlier writes of that level. Without a level, an overwrite replaces whatever it
- * could read. */
+ * to replace the earlier writes of that level. So does a quorum of several owners. With a sloppy
+ * quorum, an overwrite replaces whatever it could read. */
 static bool misses_level(const struct request *request)
 {
     const enum consistency level = quorums_read_level(&request->options);
     const struct read_quorum *read = &request->read_quorum;
 
-    return level != CONSISTENCY_NONE && level != CONSISTENCY_ANY && read->outcome != READ_OK &&
-           !read_quorum_may_delete(read) && !request->writing.was_applied;
+    return ((level != CONSISTENCY_NONE && level != CONSISTENCY_ANY) || request->pr > 1) &&
+           read->outcome != READ_OK && !read_quorum_may_delete(read) &&
+           !request->writing.was_applied;
 }
 
 static bool put_after_read(struct requests *requests, struct request *request)

@@ -39,7 +39,7 @@ static bool whole_after_read(struct requests *requests, struct request *request)
 
     if (read->outcome == READ_OK || read_quorum_may_delete(read))
         return true;
-    origin = options_origin(requests, request, RPC_OPTION_R);
+    origin = options_origin(request, RPC_OPTION_R);
     request_fail(requests, request, RPC_INCOMPLETE, &RPC_RETRY_AFTER(RETRY_LATER_MS, false),
                  "a put with `whole` reads first, and fewer than %s%u owners answered%s",
                  origin.label, request->r, origin.text);

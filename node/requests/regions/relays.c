@@ -173,7 +173,7 @@ bool relays_refuse_write(struct requests *requests, struct request *request)
         return false;
     first = (unsigned)__builtin_ctz(lost);
     details.region = request->preflist.epoch->from->regions[first].name;
-    origin = options_origin(requests, request, RPC_OPTION_W);
+    origin = options_origin(request, RPC_OPTION_W);
     ending = name_missed(&origin, quorum.word, what);
     request_fail(requests, request, RPC_UNAVAILABLE, &details, "%s: region %s %s%s", what,
                  details.region, why_out_of_reach(requests, request, first), ending);
@@ -618,7 +618,7 @@ void relays_fail_quorum(struct requests *requests, struct request *request,
     const struct relays *relays = leader->regions.relays;
     const int region = relays_failed(leader, relays->quorum.voters[0] | relays->quorum.voters[1]);
     const enum rpc_option option = relays->writes && !relays->of_read ? RPC_OPTION_W : RPC_OPTION_R;
-    const struct quorum_origin origin = options_origin(requests, request, option);
+    const struct quorum_origin origin = options_origin(request, option);
     char what[RPC_MESSAGE_SIZE_MAX];
     const char *ending = name_missed(&origin, relays->quorum.word, what);
 

@@ -29,7 +29,7 @@ static void print_request(struct bytes message, unsigned n, bool has_regions, co
     options = &request.options;
     if (consistency_parse(bytes_of_string(level), &of_bucket.consistency))
         of_bucket.set = RPC_OPTION_CONSISTENCY;
-    quorums_take_defaults(options, &of_bucket, 0);
+    quorums_take_defaults(options, &(struct node_config){0}, &of_bucket, 0);
     if (options->n != 0)
         n = MIN(n, (unsigned)rpc_quorum_of(options->n, n));
     if (options->consistency != CONSISTENCY_NONE)
