@@ -39,8 +39,9 @@ void change_fail_read(struct requests *requests, struct request *request, enum r
         options_origin(request, lacks_pr ? RPC_OPTION_PR : RPC_OPTION_R);
 
     request_fail(requests, request, error, &details,
-                 "%s reads first, and fewer than %s%d %s answered%s", what, origin.label,
-                 details.needed, lacks_pr ? "owners" : "replicas", origin.text);
+                 "%s reads first, and fewer than %s%d %s answered%s%s", what, origin.label,
+                 details.needed, lacks_pr ? "owners" : "replicas", origin.text,
+                 options_advise_sloppy(request, RPC_OPTION_R, details.got));
 }
 
 bool change_must_read_for_acks(const struct request *request, const struct object *object)

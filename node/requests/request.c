@@ -85,6 +85,11 @@ void request_wait_for_disk(struct requests *requests, struct request *request, b
     TAILQ_INSERT_TAIL(queue, request, writing.in_queue);
 }
 
+enum rpc_reason request_syncs_reason(const struct requests *requests)
+{
+    return window_sees_queue(requests->env, TRACK_BYPASS) ? REASON_NONE : REASON_SYNCS;
+}
+
 void request_stop_waiting(struct requests *requests, struct request *request)
 {
     if (request->writing.waits_synced)
