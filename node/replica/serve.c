@@ -137,6 +137,18 @@ int replica_apply(struct replica *replica, const struct replica_op *op,
     return r;
 }
 
+/* Returns the condition that holds back the acknowledgement of a copy. If the copy has changed
+ * nothing, as with a get's write-back, its sync need not wait for later writes of other keys. */
+static struct after after_apply(const struct replica *replica, const struct peer_op *apply,
+                                bool synced)
+{
+    struct after after = replica_after(replica, synced);
+
+    if (synced && after.write != 0 && !(apply->flags & MESSAGE_HANDOFF))
+        after.write = store_unsynced_write(replica->store, &apply->op.key);
+    return after;
+}
+
 /* A copy is applied even after its timeout, because it may never be sent again. */
 static void serve_apply(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *record)
@@ -167,7 +179,7 @@ static void serve_apply(void *owner, struct replica_op *op, int outcome,
     note_operation(replica, apply, METRICS_APPLY, reply.outcome);
     if (apply->id) {
         peers_send(replica->peers, apply->link, &reply,
-                   replica_after(replica, r == 0 && (apply->flags & MESSAGE_SYNC)));
+                   after_apply(replica, apply, r == 0 && (apply->flags & MESSAGE_SYNC)));
     }
     if (r == STORE_E_UNREADABLE && !store_key_is_register(&op->key))
         replica_report_damaged(replica, &op->key, 0);
@@ -204,7 +216,7 @@ static uint32_t retry_flags(struct replica *replica, const struct peer_op *read,
     return flags;
 }
 
-/* Returns flags that say whether this copy is an owner's, votes, or is damaged. */
+/* Returns flags that say whether this copy is an owner's, votes, awaits its sync, or is damaged. */
 static uint32_t standing_flags(const struct replica *replica, const struct peer_op *read,
                                int outcome)
 {
@@ -214,6 +226,8 @@ static uint32_t standing_flags(const struct replica *replica, const struct peer_
         flags |= MESSAGE_OWNER;
     if (replica_votes(replica, &read->op.key))
         flags |= MESSAGE_CAUGHT_UP;
+    if (read->flags & MESSAGE_SYNC && store_unsynced_write(replica->store, &read->op.key))
+        flags |= MESSAGE_UNSYNCED;
     if (outcome == STORE_E_UNREADABLE)
         flags |= read->op.has_damage_marker ? MESSAGE_DAMAGE_MARKER : MESSAGE_DAMAGED;
     return flags;

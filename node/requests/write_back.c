@@ -23,9 +23,14 @@ static bool are_enough(const struct request *request, uint32_t holders)
     return is_majority(holders, read_owners(request)) && (!others || is_majority(holders, others));
 }
 
+static uint32_t holders_of(const struct request *request, struct bytes merged)
+{
+    return read_quorum_holders(&request->read_quorum, merged) & ~request->reading.unsynced;
+}
+
 bool write_back_is_settled(const struct request *request, struct bytes merged)
 {
-    return are_enough(request, read_quorum_holders(&request->read_quorum, merged));
+    return are_enough(request, holders_of(request, merged));
 }
 
 /* An object beyond the limits needs no write-back, because no owner could store it. */
@@ -58,7 +63,8 @@ static void take_refusal(struct request *request, unsigned target, uint32_t outc
  * that flag. */
 static uint32_t flags_for(const struct request *request, unsigned target)
 {
-    return request->write_back.behind >> target & 1 ? MESSAGE_REPAIR : 0;
+    return (request->write_back.behind >> target & 1 ? MESSAGE_REPAIR : 0) |
+           (write_back_syncs(request) ? MESSAGE_SYNC : 0);
 }
 
 /* Stores the get's result in this node's copy, even if the get was answered meanwhile. */
@@ -80,7 +86,9 @@ static void own_copy_run(void *owner, struct replica_op *op, int outcome,
         request_advance(requests, request, REQUEST_ENDS);
     } else if (r == 0) {
         request->writing.written = requests->replica->appended;
-        request_wait_for_disk(requests, request, false);
+        request_wait_for_disk(requests, request,
+                              write_back_syncs(request) &&
+                                  store_unsynced_write(requests->replica->store, &op->key));
     } else {
         take_refusal(request, self, replica_outcome(requests->replica, r));
         request_advance(requests, request, write_back_go_on(requests, request));
@@ -145,7 +153,7 @@ static void take_read(struct requests *requests, struct request *request)
     if (merged.data != request->object.data)
         buffer_append(&request->object, merged.data, merged.size);
     request_charge(requests, request, merged.size);
-    request->write_back.holders = read_quorum_holders(read, merged);
+    request->write_back.holders = holders_of(request, merged);
     for (unsigned i = read_quorum_behind(read, merged, behind); i > 0; i--)
         request->write_back.behind |= UINT32_C(1) << behind[i - 1];
     if (request->regions.relays)
@@ -172,29 +180,35 @@ static enum request_next fail(struct requests *requests, struct request *request
     const uint32_t owners = is_majority(possible, read_owners(request))
                                 ? request->preflist.other_owners
                                 : read_owners(request);
+    const bool syncs = late && write_back_syncs(request);
     const struct rpc_details details = {.needed = __builtin_popcount(owners) / 2 + 1,
                                         .got = __builtin_popcount(possible & owners),
                                         /* only a relayed write-back reports this detail */
                                         .may_apply = true,
-                                        .retry_after_ms = RETRY_LATER_MS};
+                                        .retry_after_ms = RETRY_LATER_MS,
+                                        .reason =
+                                            syncs ? request_syncs_reason(requests) : REASON_NONE};
     const enum rpc_error error = request->write_back.overloaded ? RPC_OVERLOADED : RPC_UNAVAILABLE;
+    const char *took = syncs ? "synced" : "took";
 
     return request_fail(
         requests, request, late ? RPC_TIMEOUT : error, &details,
         "a later get could miss this result unless %d owners have it%s; those "
         "that %s it: %d%s",
         details.needed, request->preflist.other_owners ? " before and after the key's move" : "",
-        late ? "took" : "can take", details.got, options_origin(request, RPC_OPTION_PR).text);
+        late ? took : "can take", details.got, options_origin(request, RPC_OPTION_PR).text);
 }
 
-/* Whether to ask all owners. This node's copy is tried first, because it needs no round trip. If
- * another owner is needed, the quickest one will do. */
+/* Whether to ask all owners. This node's copy is tried first, because it needs no round trip,
+ * unless it must be synced, which another owner may have done long before. If another owner is
+ * needed, the quickest one will do. */
 static bool needs_all_asked(const struct request *request)
 {
     const struct request_write_back *back = &request->write_back;
     const uint32_t self = request->preflist.self < 0 ? 0 : UINT32_C(1) << request->preflist.self;
+    const bool awaits_self = !request->half_told && !write_back_syncs(request);
 
-    return !are_enough(request, back->holders | (request->half_told ? 0 : back->awaited & self));
+    return !are_enough(request, back->holders | (awaits_self ? back->awaited & self : 0));
 }
 
 /* Whether to count owners with a full disk or memory as having the result. An owner with room is

@@ -8,6 +8,12 @@
  * majority of the owners first sends it to the rest, and answers when a majority has it. We call
  * the owners that have the result its *holders*. Every later read of a majority meets one of them.
  *
+ * Unless its bucket has `dw = 0`, a get counts only synced copies, so that a power cut cannot take
+ * back what it has shown. An owner whose last write of the key awaits its sync still replies at
+ * once, but says so. It then gets the write-back like the others, and acknowledges that after the
+ * sync. Had it held back its reply instead, the get would wait for one stalled disk although the
+ * other owners have synced.
+ *
  * The result must reach as many owners as a write at the get's level. While the partition moves,
  * that is a majority of the old and of the new owners. With a wide quorum it is such a majority in
  * enough regions, whose relays run this same stage.
@@ -31,6 +37,12 @@ static inline bool write_back_applies(const struct request *request)
            level != CONSISTENCY_LOCAL_ONE && 2 * request->pr > request->preflist.list.owner_count &&
            !(request->options.set & (RPC_OPTION_N | RPC_OPTION_R | RPC_OPTION_PR)) &&
            !request->writes && request->reading.hint_for == 0;
+}
+
+/* Whether only synced copies count for this read or write-back. A relay does as its coordinator. */
+static inline bool write_back_syncs(const struct request *request)
+{
+    return request->options.dw != 0 && (request->relayed || write_back_applies(request));
 }
 
 /* Whether the replies to the request's read show that enough owners in this region have `merged`,

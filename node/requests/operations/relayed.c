@@ -239,6 +239,8 @@ void relayed_init(struct requests *requests, struct request *request,
     request->options = *options;
     request->options.context = context;
     request->options.set = 0;
+    if (message->flags & MESSAGE_SYNC)
+        request->options.dw = 1;
     request->reading.seeks_copy = message->flags & MESSAGE_DAMAGED;
     request->writing.predecessor = message->predecessor;
     buffer_append(&request->object, message->object.data, message->object.size);

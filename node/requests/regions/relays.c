@@ -212,6 +212,8 @@ static struct message message_for(struct requests *requests, const struct reques
         onward.options.set |= request->read_quorum.options.context ? RPC_OPTION_CONTEXT : 0;
         message.flags = request->read_quorum.damaged ? MESSAGE_DAMAGED : 0;
     }
+    if (write_back_syncs(request))
+        message.flags |= MESSAGE_SYNC;
     buffer_clear(payload);
     rpc_request_encode(&onward, payload);
     message.payload = buffer_bytes(payload);

@@ -229,6 +229,21 @@ uint64_t store_writer_append(struct store_writer *writer, struct log_record *rec
     return write->number;
 }
 
+uint64_t store_writer_write_of(const struct store_writer *writer, uint64_t sequence)
+{
+    unsigned low = 0, high = writer->count;
+
+    while (low < high) { /* finds the first write that began after it */
+        const unsigned middle = low + (high - low) / 2;
+
+        if (nth(writer, middle)->first_sequence <= sequence)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low > 0 ? nth(writer, low - 1)->number : 0;
+}
+
 static void emit(const struct write *write, struct effects *effects)
 {
     const bool lends = write->bytes.size > BUFFER_KEPT_MAX && !write->aside;

@@ -71,6 +71,10 @@ void store_writer_trim(struct store_writer *writer, uint64_t now_ms, bool loaded
 uint64_t store_writer_append(struct store_writer *writer, struct log_record *record,
                              uint64_t *ret_segment, uint64_t *ret_offset);
 
+/* Returns the number of the unsynced write that gave out this sequence number, or 0 if that write
+ * is synced. */
+uint64_t store_writer_write_of(const struct store_writer *writer, uint64_t sequence);
+
 /* Writes one record, as a chunk of its own, to a file beside the log. The write gets a number like
  * any other, but is never repeated: if it or an earlier write fails, its number goes to an empty
  * chunk of the log. All collected records must have been emitted before. */
