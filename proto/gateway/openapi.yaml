@@ -497,16 +497,31 @@ components:
       name: consistency
       in: query
       description: >-
-        How many owners of a key must take part. It may be written in any letter case, and excludes `n`, `r`, `w`,
-        `pr` and `pw`.
-      schema: {type: string, enum: [any, one, two, three, quorum, all, local_one, local_quorum, each_quorum]}
+        Who must take part. Unless the bucket or the cluster has another default, it is `local_quorum`, a majority of
+        the key's owners. `sloppy_quorum` lets other nodes stand in for owners that are down, but then reads may miss
+        writes. A level may be written in any letter case, and excludes `n`, `r`, `w`, `pr` and `pw`.
+      schema:
+        type: string
+        enum: [any, one, two, three, quorum, all, local_one, local_quorum, each_quorum, sloppy_quorum]
     "n": {name: "n", in: query, description: The base of the quorums., schema: {type: integer, minimum: 1}}
     r: {name: r, in: query, description: Replies to wait for., schema: &quorum {$ref: "#/components/schemas/Quorum"}}
     w: {name: w, in: query, description: Acknowledgements to wait for., schema: *quorum}
     pr: {name: pr, in: query, description: Replies that must come from owners., schema: *quorum}
     pw: {name: pw, in: query, description: Acknowledgements that must come from owners., schema: *quorum}
-    dw: {name: dw, in: query, description: Copies that must be synced to disk., schema: *quorum}
-    sloppy: {name: sloppy, in: query, description: Other nodes may stand in for owners., schema: {type: boolean}}
+    dw:
+      name: dw
+      in: query
+      description: >-
+        The least number of copies that must be synced to disk. Above 0, as by default, every copy that the write
+        waits for is synced.
+      schema: *quorum
+    sloppy:
+      name: sloppy
+      in: query
+      description: >-
+        Other nodes may stand in for owners, and keep hints for them. To let them make a quorum too, choose the
+        consistency level `sloppy_quorum`.
+      schema: {type: boolean}
     lww: {name: lww, in: query, description: The last write wins., schema: {type: boolean}}
     notfound_ok: {name: notfound_ok, in: query, description: Any node may say "not found"., schema: {type: boolean}}
     explain: {name: explain, in: query, description: List the nodes that were asked., schema: {type: boolean}}

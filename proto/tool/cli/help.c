@@ -68,7 +68,7 @@ const struct flag help_flags[] = {
     {"version", FLAG_ON, ARGUMENT(version), 0, 0, 0, NULL, "the version of the tool (also -V)"},
 
     {"consistency", FLAG_LEVEL, OPTION(consistency), SHOAL_OPTION_CONSISTENCY, 0, 0, "LEVEL",
-     "how many owners must take part, such as quorum (SHOAL_CLIENT_CONSISTENCY)"},
+     "who must take part, such as sloppy_quorum (SHOAL_CLIENT_CONSISTENCY)"},
     {"n", FLAG_NUMBER32, OPTION(n), SHOAL_OPTION_N, 1, RPC_COPIES_MAX, "NUMBER",
      "use only so many owners for the quorums; all owners still get a copy"},
     {"r", FLAG_QUORUM, OPTION(r), SHOAL_OPTION_R, 1, RPC_COPIES_MAX, "QUORUM",
@@ -80,11 +80,11 @@ const struct flag help_flags[] = {
     {"pw", FLAG_QUORUM, OPTION(pw), SHOAL_OPTION_PW, 0, RPC_COPIES_MAX, "QUORUM",
      "how many of those that acknowledge must be owners of the key"},
     {"dw", FLAG_QUORUM, OPTION(dw), SHOAL_OPTION_DW, 0, RPC_COPIES_MAX, "QUORUM",
-     "how many of them must have synced the write to disk"},
+     "how many must have synced the write at least; 0 waits for no sync"},
     {"timeout-ms", FLAG_NUMBER32, OPTION(timeout_ms), SHOAL_OPTION_TIMEOUT_MS, 1,
      SHOAL_TIMEOUT_MS_MAX, "MS", "the time limit of a request (5000; for health 1000)"},
     {"no-sloppy", FLAG_OFF, OPTION(sloppy), SHOAL_OPTION_SLOPPY, 0, 0, NULL,
-     "use only the key's owners, never a fallback node"},
+     "use only owners; for a sloppy quorum, see --consistency sloppy_quorum"},
     {"lww", FLAG_ON, OPTION(lww), SHOAL_OPTION_LWW, 0, 0, NULL,
      "the last write wins, so one of two concurrent writes is lost"},
     {"context", FLAG_CONTEXT, 0, SHOAL_OPTION_CONTEXT, 0, 0, "BASE64",
@@ -413,8 +413,10 @@ static void print_command(const struct command_text *text)
     print_command_flags(text, true);
     print_command_flags(text, false);
     if (has_word(text->flags, "consistency"))
-        puts("\nA LEVEL is any, one, two, three, quorum, all, local_one, local_quorum or\n"
-             "each_quorum. All but any count only owners, so quorum reads see quorum writes.");
+        puts("\nA LEVEL is any, one, two, three, quorum, all, local_one, local_quorum,\n"
+             "each_quorum or sloppy_quorum. The usual default, local_quorum, needs a majority\n"
+             "of a key's owners, so reads see writes. sloppy_quorum lets other nodes stand in\n"
+             "for owners that are down, but then reads may miss writes.");
     if (has_word(text->flags, "r"))
         puts("A QUORUM is a number, or one, quorum or all. With several regions, --r and --w\n"
              "also take local_one, local_quorum, global_quorum and each_quorum.");

@@ -36,7 +36,8 @@ static enum shoal_consistency level_named(const char *name)
                   {"all", SHOAL_CONSISTENCY_ALL},
                   {"local_one", SHOAL_CONSISTENCY_LOCAL_ONE},
                   {"local_quorum", SHOAL_CONSISTENCY_LOCAL_QUORUM},
-                  {"each_quorum", SHOAL_CONSISTENCY_EACH_QUORUM}};
+                  {"each_quorum", SHOAL_CONSISTENCY_EACH_QUORUM},
+                  {"sloppy_quorum", SHOAL_CONSISTENCY_SLOPPY_QUORUM}};
 
     for (size_t i = 0; i < sizeof(levels) / sizeof(levels[0]); i++) {
         if (is(name, levels[i].name))

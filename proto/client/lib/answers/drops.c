@@ -14,7 +14,8 @@ static bool repeat_proves_quorum(const struct rpc_request *request, const struct
 {
     const struct rpc_options *options = &request->options;
 
-    if (options->set & RPC_OPTION_CONSISTENCY)
+    if ((options->set & RPC_OPTION_CONSISTENCY) &&
+        options->consistency != CONSISTENCY_SLOPPY_QUORUM)
         return true;
     if ((options->set & RPC_OPTION_R) && options->r != RPC_QUORUM_MAJORITY &&
         options->r != RPC_QUORUM_ALL)

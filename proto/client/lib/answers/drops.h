@@ -5,7 +5,7 @@
  * a key if the `r` owners that it reads all have the tombstone. That proves a majority, but not `w:
  * all` or `dw`. Any repeat may go to such a node, so a drop that needs more than a majority fails
  * as soon as a delete may have missed its quorum. A drop with a consistency level may be repeated,
- * because only newer nodes accept it. */
+ * because only newer nodes accept it. `sloppy_quorum` is sent as numbers, so it counts as none. */
 #pragma once
 
 #include "proto/client/lib/endpoint.h"

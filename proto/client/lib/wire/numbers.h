@@ -40,15 +40,15 @@ static inline bool wire_method_is_on_registers(enum rpc_method method)
     return rpc_method_is(method, RPC_ON_REGISTER) || rpc_is_transaction(method);
 }
 
-static_assert(SHOAL_CONSISTENCY_EACH_QUORUM - SHOAL_CONSISTENCY_ANY ==
-                  CONSISTENCY_EACH_QUORUM - CONSISTENCY_ANY,
+static_assert(SHOAL_CONSISTENCY_SLOPPY_QUORUM - SHOAL_CONSISTENCY_ANY ==
+                  CONSISTENCY_END - 1 - CONSISTENCY_ANY,
               "both enums list the same levels, in the same order");
 
 /* Returns the protocol's number for a level, or CONSISTENCY_NONE if `level` is not a valid
  * level. */
 static inline enum consistency level_to_wire(enum shoal_consistency level)
 {
-    if (level < SHOAL_CONSISTENCY_ANY || level > SHOAL_CONSISTENCY_EACH_QUORUM)
+    if (level < SHOAL_CONSISTENCY_ANY || level > SHOAL_CONSISTENCY_SLOPPY_QUORUM)
         return CONSISTENCY_NONE;
     return (enum consistency)(level - SHOAL_CONSISTENCY_ANY + CONSISTENCY_ANY);
 }

@@ -131,7 +131,8 @@ bool watch_keep_up(struct run *run)
 static unsigned owners_read(const struct shoal_options *options)
 {
     if (options->set & SHOAL_OPTION_CONSISTENCY) {
-        if (options->consistency == SHOAL_CONSISTENCY_LOCAL_QUORUM)
+        if (options->consistency == SHOAL_CONSISTENCY_LOCAL_QUORUM ||
+            options->consistency == SHOAL_CONSISTENCY_SLOPPY_QUORUM)
             return 0;
         if (options->consistency == SHOAL_CONSISTENCY_THREE)
             return 3;

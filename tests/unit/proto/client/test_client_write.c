@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What the client machine does so that a late attempt of a write does no harm. */
+#include "proto/client/lib/wire/numbers.h"
 #include "tests/unit/proto/client/client_rig.h"
 
 static const struct shoal_request overwrite = {
@@ -89,6 +90,64 @@ static void test_an_overwrite_goes_on_with_what_can_be_read(void **state)
     assert_int_equal(hear(&f)->method, RPC_PUT);
     assert_false(f.heard.request.options.overwrite);
     finish(&f);
+}
+
+/* Checks the last request's bytes, because decoding would turn the level into numbers too. */
+static void expect_sloppy_numbers(const struct fixture *f, enum rpc_method method, uint64_t named)
+{
+    const struct rpc_options *options = &f->heard.request.options;
+
+    assert_int_equal(f->heard.request.method, method);
+    assert_null(memmem(f->heard.bytes.data, f->heard.bytes.size, "sloppy", strlen("sloppy")));
+    assert_int_equal(options->set & (RPC_OPTIONS_OF_LEVEL | RPC_OPTION_CONSISTENCY), named);
+    assert_true(options->r == RPC_QUORUM_MAJORITY && options->w == RPC_QUORUM_MAJORITY);
+    assert_true(options->pr == 1 && options->pw == 1);
+}
+
+static void test_sloppy_quorum_is_sent_as_the_numbers_that_each_attempt_takes(void **state)
+{
+    const uint64_t reads = RPC_OPTION_R | RPC_OPTION_PR, writes = RPC_OPTION_W | RPC_OPTION_PW;
+    const struct {
+        enum shoal_method method;
+        uint32_t option;
+        bool reads_first;
+        uint64_t named;
+    } cases[] = {
+        {SHOAL_GET, 0, false, reads},
+        {SHOAL_PUT, 0, false, writes},
+        {SHOAL_PUT, SHOAL_OPTION_OVERWRITE, true, writes},
+        {SHOAL_PUT, SHOAL_OPTION_OVERWRITE | SHOAL_OPTION_NODE_READS, false, reads | writes},
+        {SHOAL_DELETE, 0, true, writes},
+        {SHOAL_DELETE, SHOAL_OPTION_NODE_READS, false, reads | writes},
+        {SHOAL_LIST, 0, false, RPC_OPTION_R},
+        {SHOAL_DROP, 0, false, RPC_OPTION_R | writes}};
+    struct fixture f;
+
+    (void)state;
+    for (unsigned i = 0; i < 2 * ARRAY_SIZE(cases); i++) {
+        typeof(cases[0]) *row = &cases[i / 2];
+        struct shoal_request request = {
+            .method = row->method,
+            .bucket = {"b", 1},
+            .key = {"k", 1},
+            .options = {.set = row->option, .overwrite = row->option & SHOAL_OPTION_OVERWRITE}};
+
+        (void)start_with_one(&f);
+        if (i % 2) {
+            f.client.level = CONSISTENCY_SLOPPY_QUORUM;
+        } else {
+            request.options.set |= SHOAL_OPTION_CONSISTENCY;
+            request.options.consistency = SHOAL_CONSISTENCY_SLOPPY_QUORUM;
+        }
+        submit_request(&f, &request);
+        if (row->reads_first) {
+            answer_read(&f, "seen");
+            expect_sloppy_numbers(&f, RPC_GET, reads);
+        }
+        assert_non_null(hear(&f));
+        expect_sloppy_numbers(&f, method_to_wire(row->method), row->named);
+        finish(&f);
+    }
 }
 
 static void test_overwrites_of_one_key_take_turns(void **state)
@@ -284,6 +343,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_all_attempts_replace_what_was_read_first),
         cmocka_unit_test(test_an_overwrite_goes_on_with_what_can_be_read),
+        cmocka_unit_test(test_sloppy_quorum_is_sent_as_the_numbers_that_each_attempt_takes),
         cmocka_unit_test(test_overwrites_of_one_key_take_turns),
         cmocka_unit_test(test_overwrites_keep_their_order_through_a_stall),
         cmocka_unit_test(test_a_delete_that_read_nothing_is_not_sent),
