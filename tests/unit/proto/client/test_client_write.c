@@ -71,25 +71,31 @@ static void test_all_attempts_replace_what_was_read_first(void **state)
     }
 }
 
-static void test_an_overwrite_goes_on_with_what_can_be_read(void **state)
+static void test_an_overwrite_fails_with_its_read_at_any_level(void **state)
 {
+    static const enum consistency levels[] = {CONSISTENCY_NONE, CONSISTENCY_ANY, CONSISTENCY_ONE,
+                                              CONSISTENCY_SLOPPY_QUORUM};
+    static const enum rpc_error errors[] = {RPC_UNAVAILABLE, RPC_TIMEOUT, RPC_INCOMPLETE};
+    struct shoal_request request = overwrite;
+    struct shoal_reply reply;
     struct fixture f;
 
     (void)state;
-    (void)start_with_one(&f);
-    submit_request(&f, &overwrite);
-    refuse_next(&f, RPC_UNAVAILABLE, -1);
-    answer_read(&f, "seen");
-    assert_int_equal(f.heard.request.options.r, 1);
-    assert_int_equal(hear(&f)->options.context.size, 4);
-    answer(&f, f.heard.link, f.heard.request.id);
+    request.options = (struct shoal_options){.set = SHOAL_OPTION_OVERWRITE, .overwrite = true};
+    for (unsigned i = 0; i < ARRAY_SIZE(levels) * ARRAY_SIZE(errors); i++) {
+        const enum rpc_error error = errors[i % ARRAY_SIZE(errors)];
 
-    submit_request(&f, &overwrite);
-    refuse_next(&f, RPC_TIMEOUT, -1);
-    refuse_next(&f, RPC_UNAVAILABLE, -1);
-    assert_int_equal(hear(&f)->method, RPC_PUT);
-    assert_false(f.heard.request.options.overwrite);
-    finish(&f);
+        (void)start_with_one(&f);
+        f.client.level = levels[i / ARRAY_SIZE(errors)];
+        submit_request(&f, &request);
+        refuse_next(&f, error, -1);
+        assert_null(hear(&f));
+        assert_true(client_take(&f.client, 0, &reply));
+        assert_string_equal(reply.code, rpc_error_text(error));
+        assert_true(reply.method == SHOAL_PUT && reply.may_apply == 0);
+        shoal_reply_fini(&reply);
+        finish(&f);
+    }
 }
 
 /* Checks the last request's bytes, because decoding would turn the level into numbers too. */
@@ -342,7 +348,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_all_attempts_replace_what_was_read_first),
-        cmocka_unit_test(test_an_overwrite_goes_on_with_what_can_be_read),
+        cmocka_unit_test(test_an_overwrite_fails_with_its_read_at_any_level),
         cmocka_unit_test(test_sloppy_quorum_is_sent_as_the_numbers_that_each_attempt_takes),
         cmocka_unit_test(test_overwrites_of_one_key_take_turns),
         cmocka_unit_test(test_overwrites_keep_their_order_through_a_stall),
