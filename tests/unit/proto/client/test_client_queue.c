@@ -247,6 +247,28 @@ static void test_a_wait_for_a_build_does_not_narrow_the_window(void **state)
     finish(&node.f);
 }
 
+/* The errors come after the deadline, as a node's timeouts do. */
+static void test_writes_that_waited_for_syncs_do_not_narrow_the_window(void **state)
+{
+    const struct rpc_details details = {.may_apply = 1, .reason = REASON_SYNCS};
+    struct busy_node node;
+
+    (void)state;
+    start_busy(&node, 1);
+    for (unsigned i = 0; i < 20; i++)
+        (void)submit_within(&node.f, (struct shoal_request){.method = SHOAL_PUT}, 100);
+    wait_without_answers(&node, 110);
+    assert_int_equal(node.heard, 20);
+    while (node.answered < 19) { /* An idle link would get its whole window back anyway. */
+        CLEANUP(buffer_fini) struct buffer buffer = {0};
+
+        rpc_error_encode(&buffer, node.owed[node.answered++], RPC_TIMEOUT, "syncs", &details);
+        answer_bytes(&node.f, node.link, &buffer);
+    }
+    assert_int_equal(offer(&node, 100), 101);
+    finish(&node.f);
+}
+
 /* An idle node needs `took_ms` for each of 200 requests a second, as with slow syncs or far peers.
  * From second 1 to 4 it finishes none. Returns how many requests fail from second 8 on. */
 static unsigned failures_after_a_stall(unsigned took_ms)
@@ -511,6 +533,7 @@ int main(void)
         cmocka_unit_test(test_refusals_narrow_the_window_until_answers_are_quick),
         cmocka_unit_test(test_timeouts_narrow_the_window_until_the_link_has_been_idle),
         cmocka_unit_test(test_a_wait_for_a_build_does_not_narrow_the_window),
+        cmocka_unit_test(test_writes_that_waited_for_syncs_do_not_narrow_the_window),
         cmocka_unit_test(test_the_window_recovers_although_answers_are_slow),
         cmocka_unit_test(test_a_deep_pipeline_that_fits_its_timeout_loses_nothing),
         cmocka_unit_test(test_a_burst_that_fits_its_timeout_loses_nothing),
