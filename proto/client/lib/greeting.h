@@ -23,7 +23,7 @@ void greeting_saw_layout(struct client_turn *turn, struct link *link, uint64_t d
 /* What the settings of the link's node say about a bucket. */
 enum bucket_trait {
     BUCKET_LWW = 1 << 0,
-    BUCKET_WRITE_QUORUM = 1 << 1, /* it has `w`, `pw` or `dw` */
+    BUCKET_WRITE_QUORUM = 1 << 1, /* it has `w`, `pw`, or a higher `dw` than the cluster's */
 };
 bool greeting_bucket_has(const struct link *link, struct bytes bucket, enum bucket_trait trait);
 /* Returns any link whose greeting is complete, or NULL. */
