@@ -115,7 +115,7 @@ def pages(tool: str, commands: dict[str, str], daemon: str) -> dict[str, tuple[s
 
 def choices(value: str) -> str:
     if value == 'LEVEL':
-        return 'any one two three quorum all local_one local_quorum each_quorum'
+        return 'any one two three quorum all local_one local_quorum each_quorum sloppy_quorum'
     if value == 'QUORUM':
         return 'one quorum all'
     return value.replace('|', ' ') if re.fullmatch(r'[a-z]+(\|[a-z]+)+', value) else ''

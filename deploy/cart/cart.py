@@ -14,10 +14,10 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 import shoal
 
-# A cart is a map from products to quantities, so the nodes merge concurrent changes. At the level
-# `quorum`, every read sees the last write, and one of three replicas may be down. A cart expires 30 days
+# A cart is a map from products to quantities, so the nodes merge concurrent changes. At the default
+# level, every read sees the last write, and one of three replicas may be down. A cart expires 30 days
 # after its last change. The nodes are in SHOAL_NODES.
-carts = shoal.Client().bucket('example-cart-maps', consistency='quorum', key_ttl_ms=timedelta(days=30))
+carts = shoal.Client().bucket('example-cart-maps', key_ttl_ms=timedelta(days=30))
 
 
 def options(query: dict[str, str], quorum: str) -> dict[str, Any]:

@@ -327,7 +327,7 @@ def test_the_recipes_hold_in_conflicts_and_on_a_lone_node(cluster):
     for other in others:
         other.kill()
     cart = snippet(RECIPES, 'python', '## A cart').replace('ann', 'joe')
-    reader.program('alone.py', cart.replace("'quorum'", "'any'"))
+    reader.program('alone.py', cart.replace("'baskets',", "'baskets', consistency='any',"))
 
 
 def test_the_recipes_sync_the_plain_writes_that_registers_rely_on(cluster):

@@ -22,12 +22,12 @@ func main() {
 log.Print(db.Bucket("b").Put(context.Background(), "k", nil))
 }
 '''
-REFUSAL = 'the consistency level "quorum" needs 2'
+REFUSAL = 'the default consistency level "local_quorum" needs 2'
 
 
 @pytest.fixture
 def lone_node(cluster):
-    """Its refusal names the level, which shows that the option has arrived."""
+    """Its refusal shows that the program has found it."""
     node, *others = cluster.start('abc')
     for other in others:
         other.stop()

@@ -9,7 +9,7 @@ import re
 import pytest
 import yaml
 
-from harness.cluster import Client, patiently, shoal
+from harness.cluster import Client, shoal
 from harness.compose import IMAGE, LABEL, PAGE, PROJECT, SECOND_PAGE, compose_project, own_project
 from harness.engine import ROOT, compose_command, run
 from harness.manual import read, snippet
@@ -81,15 +81,15 @@ def test_the_host_reaches_everything_and_a_node_starts_after_a_prune(reader):
 
 
 @pytest.mark.parametrize('included', ['compose-small.yaml', 'compose.yaml'])
-def test_two_lines_in_env_make_all_buckets_durable_and_strict(reader, included):
+def test_two_lines_in_env_change_the_defaults_of_all_buckets(reader, included):
     lines = re.findall(r'SHOAL_DEFAULT_\w+=\w+', read(PAGE))
     write_project(reader, PASSING, included)
     (reader.cwd / '.env').write_text('\n'.join(lines) + '\n')
     reader.must('docker compose --env-file .env up -d cluster')
     for port in 17401, 17402, 17403:
         with Client(port) as node:
-            assert node.call('hello')['defaults']['options']['consistency'] == 'quorum'
-            assert patiently(node.call, 'put', 'fruit', 'apple', 'red')['acks']['durable'] >= 2
+            defaults = node.call('hello')['defaults']['options']
+            assert (defaults['consistency'], defaults['dw']) == ('one', 0)
 
 
 def test_up_fails_with_wrong_settings_and_succeeds_once_they_are_corrected(reader):
