@@ -60,8 +60,7 @@ func (h *host) allFail() bool {
 
 // bucketSettings are those of the nodes' settings for a bucket that change what the client sends.
 type bucketSettings struct {
-	lww   bool
-	level Level
+	lww bool
 }
 
 func (c *Client) nodeAt(address string, h *host) *node {

@@ -108,13 +108,3 @@ func (o *options) spellOutLevel(m *method, replicas int) {
 	}
 	o.putDefault(among, int64(level.owners))
 }
-
-// mustReadAtLevel reports whether an overwrite fails if its read does. Otherwise it goes on with
-// whatever can be read.
-func (o *options) mustReadAtLevel(ofBucket Level) bool {
-	level := ofBucket
-	if o.has(optConsistency) {
-		level = levels[o.numbers[optConsistency]].name
-	}
-	return level != "" && level != Any && o.set&(1<<optN|1<<optR|1<<optPR) == 0
-}

@@ -23,13 +23,14 @@ func (r *request) put() (Written, *Error) {
 	} else if settings.lww {
 		return r.write(methodPut)
 	}
-	return r.overwrite(settings.level)
+	return r.overwrite()
 }
 
-func (r *request) overwrite(ofBucket Level) (Written, *Error) {
+func (r *request) overwrite() (Written, *Error) {
 	first := r.beforeWrite(1)
 	for r.hasRead(); ; {
-		seen, err := first.readForOverwrite(ofBucket)
+		read := *first
+		seen, err := read.get()
 		if err != nil {
 			return Written{}, r.outcome(err)
 		}
@@ -45,19 +46,4 @@ func (r *request) overwrite(ofBucket Level) (Written, *Error) {
 			return Written{}, r.outcome(err)
 		}
 	}
-}
-
-// readForOverwrite settles for whatever can be read, unless the overwrite has a level.
-func (r request) readForOverwrite(ofBucket Level) (Object, *Error) {
-	atLevel := r.options.mustReadAtLevel(ofBucket)
-	for tries := 0; tries < 2; tries++ {
-		seen, err := r.get()
-		if err == nil || err.own || atLevel ||
-			!contains([]string{"unavailable", "incomplete", "timeout", "too_large"}, err.Code) {
-			return seen, err
-		}
-		r.options.put(optR, 1)
-		r.options.put(optPR, 0)
-	}
-	return Object{}, nil
 }

@@ -132,7 +132,6 @@ func TestSpelledOutLevels(t *testing.T) {
 		Method, Level  string
 		Replicas       int
 		Named, Spelled map[string]any
-		AtLevel        bool
 	}
 	text, _ := os.ReadFile(os.Getenv("LEVEL_CASES"))
 	if err := json.Unmarshal(text, &cases); err != nil || len(cases) == 0 {
@@ -149,9 +148,8 @@ func TestSpelledOutLevels(t *testing.T) {
 				o.put(id, int64(-1-indexOf(quorumWords[:], named)))
 			}
 		}
-		atLevel := o.mustReadAtLevel("")
 		o.spellOutLevel(&method{writes: each.Method == "put"}, each.Replicas)
-		equal(t, []any{each, plain(o.appendTo(nil)), atLevel}, []any{each, each.Spelled, each.AtLevel})
+		equal(t, []any{each, plain(o.appendTo(nil))}, []any{each, each.Spelled})
 	}
 }
 

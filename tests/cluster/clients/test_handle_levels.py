@@ -26,12 +26,11 @@ OWNERS = None, 0, 1, 2, 'quorum', 'all'
 NAMES = {'get': ('n', 'r', 'pr'), 'put': ('n', 'w', 'pw')}
 NODE_JS = """
 import { readFileSync } from 'node:fs';
-const { mustReadAtLevel, spellOutLevel } = await import(process.argv[1]);
+const { spellOutLevel } = await import(process.argv[1]);
 console.log(JSON.stringify(JSON.parse(readFileSync(0)).map(([method, replicas, consistency, named]) => {
   const options = { ...named, consistency };
-  const atLevel = mustReadAtLevel(options, {});
   spellOutLevel(method, options, replicas);
-  return [options, atLevel];
+  return options;
 })));
 """
 
@@ -47,9 +46,8 @@ def combinations():
 def in_python(cases):
     for method, replicas, level, named in cases:
         options = {**named, 'consistency': level}
-        at_level = levels.must_read_at_level(options, {})
         levels.spell_out_level(method, options, types.SimpleNamespace(replicas=replicas))
-        yield [options, at_level]
+        yield options
 
 
 def in_node_js(cases):
@@ -59,7 +57,7 @@ def in_node_js(cases):
 
 
 def at_node(requests, has_regions):
-    """For each request: what it demands, and '1' if it reads at a level."""
+    """For each request: what it demands."""
     text = ''.join(
         f'{replicas} {has_regions:d} {level} '
         f'{msgpack.packb([0, 1, method, ["b", "k", *["v"] * (method == "put"), options]]).hex()}\n'
@@ -67,31 +65,29 @@ def at_node(requests, has_regions):
     lines = subprocess.run([f'{os.environ["BUILD"]}/tests/cluster/print_quorums'], input=text,
                            stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
     assert len(lines) == len(requests) > 2 * lines.count('refused')
-    return [line.partition('; ')[::2] for line in lines]
+    return lines
 
 
 def test_a_spelled_out_level_means_what_the_node_makes_of_it():
     cases = list(combinations())
     spelled = list(in_python(cases))
     assert in_node_js(cases) == spelled
-    sent = [(*case[:2], 'none', options) for case, (options, _) in zip(cases, spelled)]
+    sent = [(*case[:2], 'none', options) for case, options in zip(cases, spelled)]
     wanted_alone = at_node(cases, False)
     for has_regions, all_wanted in (False, wanted_alone), (True, at_node(cases, True)):
-        for case, (_, at_level), (wanted, reads_at_level), (alone, _), (got, _) in zip(
-                cases, spelled, all_wanted, wanted_alone, at_node(sent, has_regions)):
+        for case, wanted, alone, got in zip(cases, all_wanted, wanted_alone, at_node(sent, has_regions)):
             method, _, level, named = case
             # The manual's exception: naming only `pr` or `pw` limits `all` to the client's region.
             if level == 'all' and named.keys() - {'n'} == {NAMES[method][2]}:
                 wanted = alone
             assert got == wanted, (case, has_regions)
-            assert wanted == 'refused' or reads_at_level == f'{at_level:d}', case
 
 
 @pytest.mark.slow
 def test_go_spells_out_a_level_as_python_does(tmp_path):
     cases = [case for case in combinations() if 'one' not in case[3].values()]  # Go writes 1 for that word.
     (tmp_path / 'cases').write_text(json.dumps([
-        dict(zip(('method', 'replicas', 'level', 'named', 'spelled', 'atLevel'), (*case, *spelled)))
+        dict(zip(('method', 'replicas', 'level', 'named', 'spelled'), (*case, spelled)))
         for case, spelled in zip(cases, in_python(cases))]))
     said = run_own_tests('-test.v', '-test.run=SpelledOut', LEVEL_CASES=str(tmp_path / 'cases'))
     assert '--- PASS: TestSpelledOutLevels' in said

@@ -4,7 +4,7 @@
  *
  * Each line of the input has the number of replicas, 1 if the cluster has several regions, the
  * level in the bucket's settings or `none`, and a request in hexadecimal. The output has a line for
- * each: `refused`, or what the get or put demands, and 1 if an overwrite must read at a level. */
+ * each: `refused`, or what the get or put demands. */
 #include "node/env/quorums.h"
 #include "proto/wire/rpc_options.h"
 
@@ -42,9 +42,8 @@ static void print_request(struct bytes message, unsigned n, bool has_regions, co
         puts("refused");
         return;
     }
-    printf("%d nodes, %d owners, %s; %d\n", nodes, owners,
-           has_regions && rpc_quorum_is_wide(count) ? rpc_quorum_word(count) : "local",
-           quorums_read_level(options) > CONSISTENCY_ANY);
+    printf("%d nodes, %d owners, %s\n", nodes, owners,
+           has_regions && rpc_quorum_is_wide(count) ? rpc_quorum_word(count) : "local");
 }
 
 int main(void)

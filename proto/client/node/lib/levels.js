@@ -94,12 +94,3 @@ export function spellOutLevel(method, options, replicas = USUAL_REPLICAS) {
     options[among] ??= owners;
   }
 }
-
-/**
- * Whether an overwrite fails if its read does. Otherwise it goes on with whatever can be read.
- * @param {Options} options @param {Options} ofBucket
- */
-export function mustReadAtLevel(options, ofBucket) {
-  return (options.consistency ?? ofBucket.consistency ?? 'any') !== 'any' &&
-    !['n', 'r', 'pr'].some((name) => name in options);
-}

@@ -89,9 +89,3 @@ def spell_out_level(method: str, options: dict[str, Any], layout: Layout | None)
 
 def _size(quorum: int | str, replicas: int) -> int:
     return {'one': 1, 'all': replicas}.get(quorum, replicas // 2 + 1) if isinstance(quorum, str) else quorum
-
-
-def must_read_at_level(options: Mapping[str, object], of_bucket: Mapping[str, object]) -> bool:
-    """Whether an overwrite fails if its read does. Otherwise it goes on with whatever can be read."""
-    return (options.get('consistency', of_bucket.get('consistency', 'any')) != 'any'
-            and not options.keys() & {'n', 'r', 'pr'})
