@@ -41,7 +41,9 @@
 //
 // Each call says how many replicas it waits for, with a [Level] or with quorums such as [W]. The
 // call's own options win over those of its [Bucket], those over [Config].Consistency, and that over
-// the settings of the nodes.
+// the settings of the nodes. By default a call is at [LocalQuorum] and a write waits for the disks, so
+// a read sees every acknowledged write of its region, even after a power cut. [SloppyQuorum] gives
+// up the first promise to stay available without a majority, and DW(0) the second for speed.
 //
 // # Failures
 //

@@ -8,7 +8,8 @@ import "strings"
 // meets its level or fails.
 type Level string
 
-// The consistency levels. In a cluster with one region, the last three equal One or Quorum.
+// The consistency levels. The default is LocalQuorum, unless the nodes' settings name another. In a
+// cluster with one region, the last three equal One or Quorum.
 const (
 	Any         Level = "any"          // one node, which may be a fallback
 	One         Level = "one"          // one owner
@@ -20,6 +21,11 @@ const (
 	LocalQuorum Level = "local_quorum" // a majority of the owners in the client's region
 	EachQuorum  Level = "each_quorum"  // a majority of the owners in each region
 )
+
+// SloppyQuorum is Dynamo's sloppy quorum: as many nodes as a majority, of which only one must be an
+// owner. It keeps serving a key that has lost most of its owners, but a read may miss a write.
+// Choose it for a whole bucket, because a read at another level may miss such a write too.
+const SloppyQuorum Level = "sloppy_quorum"
 
 // Replicas is the size of a quorum: a number, as in W(2), or one of the constants below.
 type Replicas int
@@ -53,7 +59,7 @@ var levels = [...]struct {
 }{
 	{Any, 1, 0}, {One, 1, 1}, {Two, 2, 2}, {Three, 3, 3}, {Quorum, GlobalMajority, Majority},
 	{All, EachMajority, AllReplicas}, {LocalOne, 1, 1}, {LocalQuorum, Majority, Majority},
-	{EachQuorum, EachMajority, Majority},
+	{EachQuorum, EachMajority, Majority}, {SloppyQuorum, Majority, 1},
 }
 
 // levelIndex finds a level in levels.
@@ -64,26 +70,36 @@ func levelIndex(word string) (int64, *Error) {
 		}
 	}
 	return 0, badRequest("the consistency level must be one of the words any, one, two, three, quorum, "+
-		"all, local_one, local_quorum and each_quorum; got %q", word)
+		"all, local_one, local_quorum, each_quorum and sloppy_quorum; got %q", word)
 }
 
 // spellOutLevel replaces the level by quorums, if a call names a quorum while its bucket or client
 // has a level. Nodes refuse the two together. It follows the rule by which a node applies the level
-// in a bucket's settings (node/env/quorums.c).
+// in a bucket's settings (node/env/quorums.c). SloppyQuorum is always replaced, because nodes before
+// 1.0 refuse the word.
 func (o *options) spellOutLevel(m *method, replicas int) {
-	if !o.has(optConsistency) || o.set&ofLevel == 0 {
+	level := levels[o.numbers[optConsistency]]
+	if !o.has(optConsistency) || o.set&ofLevel == 0 && level.name != SloppyQuorum {
 		return
 	}
-	level := levels[o.numbers[optConsistency]]
 	o.remove(optConsistency)
+	if m == methodFollow || o.on(optRegisters) { // They read a majority anyway.
+		return
+	}
+	isWeak := level.owners == 0 || level.owners == 1
 	if m.paged { // A page reads only owners, and its r counts only this region.
-		if level.owners == 0 {
-			o.putDefault(optR, 1)
+		if isWeak {
+			o.putDefault(optR, int64(level.nodes))
 		}
 		o.putDefault(optR, int64(level.owners))
 		if !m.writes {
 			return
 		}
+	}
+	// The node may read for these writes, and would otherwise do so at the default level.
+	if isWeak && (m == methodChange || o.on(optOverwrite) || m == methodDelete && len(o.context) == 0) {
+		o.putDefault(optR, int64(level.nodes))
+		o.putDefault(optPR, int64(level.owners))
 	}
 	count, among := optR, optPR
 	if m.writes {

@@ -33,22 +33,28 @@ func Consistency(level Level) Option { return Option{id: optConsistency, text: s
 // N sets the number of replicas from which quorums are computed. A write still goes to all owners.
 func N(n int) Option { return Option{id: optN, number: int64(n)} }
 
-// R sets how many replies a read waits for. The default is [Majority].
+// R sets how many replies a read waits for. Like [W], [PR] and [PW], it changes only its own
+// part of the level that would otherwise apply. The default is [Majority].
 func R(n Replicas) Option { return Option{id: optR, number: int64(n)} }
 
 // W sets how many acknowledgements a write waits for. The default is [Majority].
 func W(n Replicas) Option { return Option{id: optW, number: int64(n)} }
 
-// PR sets how many replies to a read must come from owners, not fallbacks. The default is 1.
+// PR sets how many replies to a read must come from owners, not fallbacks. The default is
+// [Majority], or R if that is less.
 func PR(n Replicas) Option { return Option{id: optPR, number: int64(n)} }
 
-// PW sets how many acknowledgements must come from owners, not fallbacks. The default is 1.
+// PW sets how many acknowledgements must come from owners, not fallbacks. The default is
+// [Majority], or W if that is less.
 func PW(n Replicas) Option { return Option{id: optPW, number: int64(n)} }
 
-// DW sets how many nodes must have synced a write to disk. The default is 0.
+// DW sets how many nodes must at least have synced a write to disk. With the default of 1, as with
+// any higher number, every copy that the write waits for is synced. DW(0) waits for no sync, so a
+// power cut can lose the write.
 func DW(n Replicas) Option { return Option{id: optDW, number: int64(n)} }
 
-// Sloppy says whether fallbacks may stand in for owners that are down. By default they may.
+// Sloppy says whether fallbacks may stand in for owners that are down. By default they may, but they
+// count only as far as the level allows. For a sloppy quorum, choose the level [SloppyQuorum].
 func Sloppy(on bool) Option { return flag(optSloppy, on) }
 
 // LWW says whether the last write wins. Conflicts are then resolved by timestamps, so there are no

@@ -608,8 +608,8 @@ export class Client {
    * @throws {@link Overloaded} if the cluster is too busy. Retry later.
    * @example
    * ```ts
-   * await db.put('orders', '1001', 'two teas', { consistency: 'quorum' });
-   * const { values } = await db.get('orders', '1001', { consistency: 'quorum' });
+   * await db.put('orders', '1001', 'two teas');
+   * const { values } = await db.get('orders', '1001');
    * console.log(values.map(String));  // [ 'two teas' ]
    * ```
    */

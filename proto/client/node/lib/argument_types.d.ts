@@ -9,10 +9,11 @@ type Word<Lower extends string> = Lower | Uppercase<Lower>;
 /**
  * A consistency level: how many of a key's owners, the nodes that keep its replicas, must take part in a request.
  * 'quorum' is a majority. With 'any', a fallback that stands in for an owner will do. 'local_one', 'local_quorum' and
- * 'each_quorum' are for clusters with several regions.
+ * 'each_quorum' are for clusters with several regions. 'sloppy_quorum' needs as many nodes as a majority, but only one
+ * owner among them.
  */
 export type Consistency =
-  Word<'any' | 'one' | 'two' | 'three' | 'quorum' | 'all' | 'local_one' | 'local_quorum' | 'each_quorum'>;
+  Word<'any' | 'one' | 'two' | 'three' | 'quorum' | 'all' | 'local_one' | 'local_quorum' | 'each_quorum' | 'sloppy_quorum'>;
 /** A number of replicas, for options such as `pw` and `dw`. The word 'quorum' means a majority. */
 export type Quorum = number | `${number}` | Word<'one' | 'quorum' | 'all'>;
 /** A quorum in the client's region. 'local_one' and 'local_quorum' mean the same as 'one' and 'quorum'. */
@@ -56,24 +57,29 @@ export interface ClientOptions {
   failover?: string | readonly string[];
   /** Prefer the owners in this zone. Default: SHOAL_CLIENT_ZONE, or none. */
   zone?: string;
-  /** The level of calls that have no other. Default: SHOAL_CLIENT_CONSISTENCY, or none. */
+  /** The level of calls that have no other. Default: SHOAL_CLIENT_CONSISTENCY, or else the nodes' settings decide. */
   consistency?: Consistency;
 }
 
 /** The level, quorums and timeout of a read. A bucket's settings can change the defaults. */
 export interface ReadOptions {
   /**
-   * How many of the key's owners must take part, such as 'one', 'quorum' (a majority) or 'all'. **If a read must see a
-   * write, use 'quorum' for both.** A call cannot name a level together with `n`, `r`, `pr`, `w` or `pw`.
+   * How many of the key's owners must take part, such as 'one', 'quorum' (a majority) or 'all'. The default is
+   * 'local_quorum', at which a read sees the acknowledged writes of its region. 'sloppy_quorum' counts fallbacks too, so
+   * it works without a majority of the owners, but **a read may then miss a write.** A call cannot name a level together
+   * with `n`, `r`, `pr`, `w` or `pw`, which each change one part of the level that would otherwise apply.
    */
   consistency?: Consistency;
   /** The number of replicas from which quorums are computed. A write still goes to all. Default: all owners. */
   n?: number | `${number}`;
   /** How many nodes must answer a read, fallbacks included. A write takes it only if it reads first. Default: 'quorum'. */
   r?: RegionQuorum;
-  /** How many of the nodes that answer a read must be owners of the key. Default: 1. */
+  /** How many of the nodes that answer a read must be owners of the key. Default: 'quorum', or `r` if that is less. */
   pr?: Quorum;
-  /** Whether other nodes, called fallbacks, may stand in for owners that are down. Default: true. */
+  /**
+   * Whether other nodes, called fallbacks, may stand in for owners that are down, as far as the level counts them.
+   * Default: true. For a sloppy quorum, use `consistency: 'sloppy_quorum'`.
+   */
   sloppy?: boolean;
   /** Last write wins: the latest timestamp decides, so one of two concurrent writes is lost. Pass it to gets too. */
   lww?: boolean;
@@ -87,9 +93,12 @@ export interface ReadOptions {
 export interface WriteOptions extends ReadOptions {
   /** How many nodes must store the write, fallbacks included. Default: 'quorum'. */
   w?: RegionQuorum;
-  /** How many of the nodes that store the write must be owners of the key. Default: 1. */
+  /** How many of the nodes that store the write must be owners of the key. Default: 'quorum', or `w` if that is less. */
   pw?: Quorum;
-  /** How many nodes must sync the write to disk, to survive a power loss. It can go with a level. Default: 0. */
+  /**
+   * How many nodes must at least sync the write to disk. It can go with a level. With the default of 1, as with any higher
+   * number, every copy that the write waits for is synced. With 0 it waits for no sync, so a power cut can lose it.
+   */
   dw?: Quorum;
   /** Return the key's `values` after the write. */
   returnBody?: boolean;

@@ -5,6 +5,8 @@
 // on a handle that has a level, this module must spell out the rest of that level. It follows the rule by
 // which a node applies a bucket's level (node/env/quorums.c), and test_handle_levels.py compares the two. The
 // words stay words, so that the node still computes each majority.
+//
+// `sloppy_quorum` is always spelled out, because nodes before 1.0 refuse the word.
 import { errorOf } from './errors.js';
 
 /** @import { Options } from './options.js' */
@@ -15,7 +17,7 @@ const OLDER_WORDS = new Map([['local_one', 'one'], ['local_quorum', 'quorum']]);
 const LEVELS = {
   any: [1, 0], one: [1, 1], two: [2, 2], three: [3, 3], quorum: ['global_quorum', 'quorum'],
   all: ['each_quorum', 'all'], local_one: [1, 1], local_quorum: ['quorum', 'quorum'],
-  each_quorum: ['each_quorum', 'quorum'],
+  each_quorum: ['each_quorum', 'quorum'], sloppy_quorum: ['quorum', 1],
 };
 const WIDE = ['global_quorum', 'each_quorum']; // only `r` and `w` take these
 const USUAL_REPLICAS = 3;
@@ -73,16 +75,23 @@ function sizeOf(quorum, replicas) {
 }
 
 /**
- * Changes the options of one request to a node, if they have both a level and a quorum.
+ * Changes the options of one request to a node, if their level is sloppy or stands beside a quorum.
  * @param {string} method @param {Options} options @param {number} [replicas] of each key, in this region
  */
 export function spellOutLevel(method, options, replicas = USUAL_REPLICAS) {
-  if (!namesQuorum(options)) return;
+  if (options.consistency !== 'sloppy_quorum' && !namesQuorum(options)) return;
   const [nodes, owners] = LEVELS[options.consistency];
+  const isWeak = owners === 0 || owners === 1;
   delete options.consistency;
+  if (method === 'follow' || options.registers) return; // They read a majority anyway.
   // These read only owners, and their `r` counts only this region.
-  if (['list', 'scan', 'drop'].includes(method)) options.r ??= owners || 1;
+  if (['list', 'scan', 'drop'].includes(method)) options.r ??= isWeak ? nodes : owners;
   if (method === 'list' || method === 'scan') return;
+  // The node may read for these writes, and would otherwise do so at the default level.
+  if (isWeak && (method === 'change' || options.overwrite || (method === 'delete' && !options.context))) {
+    options.r ??= nodes;
+    options.pr ??= owners;
+  }
   const [count, among] = method === 'get' ? ['r', 'pr'] : ['w', 'pw'];
   if (count in options) {
     const n = Math.min(replicas, sizeOf(options.n ?? 'all', replicas));

@@ -4,7 +4,9 @@
 The nodes resolve a level, and refuse a request that names a quorum beside it. So if a call names a quorum
 on a handle that has a level, this module must spell out the rest of that level. It follows the rule by
 which a node applies a bucket's level (node/env/quorums.c), and test_handle_levels.py compares the two. The
-words stay words, so that the node still computes each majority."""
+words stay words, so that the node still computes each majority.
+
+`sloppy_quorum` is always spelled out, because nodes before 1.0 refuse the word."""
 from collections.abc import Mapping
 from typing import Any
 
@@ -17,7 +19,7 @@ _OLDER_WORDS = {'local_one': 'one', 'local_quorum': 'quorum'}  # for nodes befor
 _LEVELS: dict[str, tuple[int | str, int | str]] = {
     'any': (1, 0), 'one': (1, 1), 'two': (2, 2), 'three': (3, 3), 'quorum': ('global_quorum', 'quorum'),
     'all': ('each_quorum', 'all'), 'local_one': (1, 1), 'local_quorum': ('quorum', 'quorum'),
-    'each_quorum': ('each_quorum', 'quorum')}
+    'each_quorum': ('each_quorum', 'quorum'), 'sloppy_quorum': ('quorum', 1)}
 _WIDE = 'global_quorum', 'each_quorum'  # only `r` and `w` take these
 _USUAL_REPLICAS = 3
 
@@ -66,14 +68,20 @@ def whole_level(options: Mapping[str, object]) -> str | None:
 
 
 def spell_out_level(method: str, options: dict[str, Any], layout: Layout | None) -> None:
-    """Changes the options of one request to a node, if they have both a level and a quorum."""
-    if not any(name in options for name in OF_LEVEL):
+    """Changes the options of one request to a node, if their level is sloppy or stands beside a quorum."""
+    if options['consistency'] != 'sloppy_quorum' and not any(name in options for name in OF_LEVEL):
         return
     nodes, owners = _LEVELS[options.pop('consistency')]
+    is_weak = owners in (0, 1)
+    if method == 'follow' or options.get('registers'):  # They read a majority anyway.
+        return
     if method in ('list', 'scan', 'drop'):  # They read only owners, and `r` counts only this region.
-        options.setdefault('r', owners or 1)
+        options.setdefault('r', nodes if is_weak else owners)
     if method in ('list', 'scan'):
         return
+    if is_weak and _node_may_read(method, options):  # Else that read would be at the default level.
+        options.setdefault('r', nodes)
+        options.setdefault('pr', owners)
     count, among = ('r', 'pr') if method in ('get', 'get_many') else ('w', 'pw')
     if count not in options:
         options[count] = 'all' if owners == 'all' and among in options else nodes
@@ -85,6 +93,12 @@ def spell_out_level(method: str, options: dict[str, Any], layout: Layout | None)
     if _size(options[count], replicas) < _size(owners, replicas):
         owners = 'quorum' if options[count] in _WIDE else options[count]
     options.setdefault(among, owners)
+
+
+def _node_may_read(method: str, options: Mapping[str, object]) -> bool:
+    """Whether a write takes `r` and `pr`. A `delete_many` does not, because its keys may have contexts."""
+    return (method == 'change' or bool(options.get('overwrite'))
+            or (method == 'delete' and not options.get('context')))
 
 
 def _size(quorum: int | str, replicas: int) -> int:
