@@ -68,25 +68,48 @@ func (r *request) awaitPlaceAt(k *conn, p *place) *Error {
 
 // leaveWindow takes an empty passage if the attempt was not sent.
 func (r *request) leaveWindow(k *conn, p passage, answer reply) {
-	if !r.queues() {
-		return
+	if r.queues() && !answer.keepsPlace && k.window.endAttempt(p, answer) {
+		r.client.mu.Lock()
+		k.noteStrain()
+		r.client.mu.Unlock()
 	}
-	c, w, wasCut := r.client, &k.window, false
+}
+
+// heirOf returns a call that keeps a's place in the window when its context has reached its deadline.
+// That happens just before the node answers, and only the answer says why the call was late.
+func (k *conn) heirOf(a *call, p passage) *call {
+	return &call{endsAt: a.endsAt, then: func(result value, err *Error, at moment) {
+		if k.window.endAttempt(p, reply{result: result, err: err, at: at}) {
+			k.noteStrain()
+		}
+	}}
+}
+
+// noteStrain follows a cut of the window. c.mu is held.
+func (k *conn) noteStrain() {
+	if !k.node.slow {
+		k.client.strainedUntil = now() + strainLasts
+	}
+}
+
+// endAttempt frees an attempt's place, and reports whether its answer has cut the window.
+func (w *window) endAttempt(p passage, answer reply) (wasCut bool) {
 	end, counts := endingOf(answer.err)
+	counts = counts && p.load > 0 && (answer.at < p.deadline || !batchAwaitedSyncs(answer.result))
 	w.mu.Lock()
-	if counts && p.load > 0 {
-		wasCut = w.noteEnd(p, end, answer.at)
-	}
+	defer w.mu.Unlock()
+	wasCut = counts && w.noteEnd(p, end, answer.at)
 	w.used--
 	w.advance()
-	w.mu.Unlock()
-	if wasCut {
-		c.mu.Lock()
-		if !k.node.slow {
-			c.strainedUntil = now() + strainLasts
-		}
-		c.mu.Unlock()
-	}
+	return wasCut
+}
+
+// batchAwaitedSyncs reports whether a key of a batch has timed out only because it waited for disks.
+func batchAwaitedSyncs(answer value) (found bool) {
+	answer.get("results").each(func(result value) {
+		found = found || result.get("error").at(2).get("reason").text() == "syncs"
+	})
+	return found
 }
 
 // endingOf returns false for an error that says nothing about the node's load.
@@ -94,6 +117,8 @@ func endingOf(err *Error) (ending, bool) {
 	switch {
 	case err == nil || err.detail("reason") == "building":
 		return endAnswered, true
+	case err.detail("reason") == "syncs": // Fewer calls would not make the disks any quicker.
+		return endAnswered, false
 	case err.Code == "overloaded" && err.detail("reason") != "rate_limit":
 		return endRefused, true
 	case err.Code == "timeout":

@@ -38,6 +38,44 @@ func TestACallThatEndsBehindAFullWindowIsNeverSent(t *testing.T) {
 	equal(t, (<-calls).key(), "next")
 }
 
+// A context's deadline ends the call before the node can say why it is late.
+func TestOnlyTheNodesAnswerToALateCallNarrowsTheWindow(t *testing.T) {
+	for details, narrows := range map[string]bool{"\x80": true, "\x81\xa6reason\xa5syncs": false} {
+		calls, ended := make(chan heard, 1), make(chan error)
+		c := startMock(t, nil, func(call heard) { calls <- call })
+		ctx := untimedContext{background, make(chan struct{})}
+		go func() {
+			_, err := c.Bucket("b").Put(ctx, "k", nil)
+			ended <- err
+		}()
+		put := <-calls
+		close(ctx.done)
+		equal(t, errors.Is(<-ended, ErrTimeout), true)
+		put.reply("\x93\xa7timeout\xa0" + details + "\xc0")
+		c.Ping(background) // Its answer follows that of the put.
+		c.mu.Lock()
+		equal(t, c.strainedUntil > 0, narrows)
+		c.mu.Unlock()
+	}
+}
+
+// An untimedContext reaches its deadline when done is closed.
+type untimedContext struct {
+	context.Context
+	done chan struct{}
+}
+
+func (c untimedContext) Done() <-chan struct{} { return c.done }
+
+func (c untimedContext) Err() error {
+	select {
+	case <-c.done:
+		return context.DeadlineExceeded
+	default:
+		return nil
+	}
+}
+
 func TestRefusalsNarrowTheWindowUntilTheConnectionIsIdle(t *testing.T) {
 	calls, ended := make(chan heard, 100), make(chan error, 100)
 	c := startMock(t, nil, func(call heard) { calls <- call })

@@ -130,6 +130,8 @@ class Case:
         elif claim in ('one_batch', 'two_nodes'):
             reached = self.nodes.requests
             assert len(reached) == 1 if claim == 'one_batch' else len(set(reached)) == 2
+        elif claim == 'some_late':
+            assert 'timeout?' in self.outcomes, self.outcomes
         elif claim == 'each_once':
             assert sorted(numbers) == list(range(len(self.outcomes)))
         elif claim == 'rising':

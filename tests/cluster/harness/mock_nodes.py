@@ -16,9 +16,10 @@ METHODS = [*UPKEEP, 'get', 'put', 'change', 'scan', 'register_put', 'get_many', 
 UNFIT = {'unfit': 'disk_full', 'cut_off': 'cut_off', 'broken_link': 'broken_link', 'stranded': 'cut_off',
          'full': 'disk_full'}
 STATES = {'well', 'slow', 'stuttering', 'busy', 'far', 'sleepy', 'refusing', 'down', 'narrow', 'older',
-          'overloaded', 'silent', 'sluggish', 'starting', *UNFIT}
+          'overloaded', 'silent', 'sluggish', 'starting', 'stalled', *UNFIT}
 REFUSALS = {'refusing': 'unavailable', 'full': 'disk_full', 'overloaded': 'overloaded',
             'starting': 'not_ready'}
+AWAITED_SYNCS = ['timeout', 'as the case says', {'may_apply': True, 'reason': 'syncs'}]
 STEP_S = 0.004
 NARROW_BYTES_PER_S = 500_000
 
@@ -30,7 +31,7 @@ def clock_ms():
 def delay_s(state, method, options):
     if state == 'stuttering':
         return max(0.4 - time.monotonic() % 0.5, 0)
-    if state == 'sluggish':
+    if state == 'sluggish' or state == 'stalled' and method not in UPKEEP:
         return 0.4
     if state == 'slow' or state == 'busy' and method not in UPKEEP:
         return 0.15
@@ -157,6 +158,10 @@ class MockNodes:
                 self.written += [(bytes(key), bytes(value[:8])) for key, value, *_ in rows]
             if state in REFUSALS:
                 error, result = [REFUSALS[state], 'as the case says', {'may_apply': False, **unfit}], None
+            elif state == 'stalled' and method == 'put_many':
+                result['results'][-1] = {'error': AWAITED_SYNCS}
+            elif state == 'stalled':
+                error, result = AWAITED_SYNCS, None
         due = time.monotonic() + delay_s(state, method, options)
         packed = msgpack.packb([1, msgid, error, result])
         held = self.hold_s and method not in UPKEEP
