@@ -72,7 +72,7 @@ class Script:
 
 def word_for(method, options):
     if options.get('head'):
-        return 'head1' if options.get('r') == 1 else 'head'
+        return 'head'
     return method + '!' * bool(options.get('retry'))
 
 
