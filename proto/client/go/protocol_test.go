@@ -148,7 +148,7 @@ func TestSpelledOutLevels(t *testing.T) {
 				o.put(id, int64(-1-indexOf(quorumWords[:], named)))
 			}
 		}
-		o.spellOutLevel(&method{writes: each.Method == "put"}, each.Replicas)
+		o.spellOutLevel(map[string]*method{"get": methodGet, "put": methodPut}[each.Method], each.Replicas)
 		equal(t, []any{each, plain(o.appendTo(nil))}, []any{each, each.Spelled})
 	}
 }

@@ -93,6 +93,8 @@ LEVELS = [
     ("db.get_many('b', ['k', 'l'])", 'all'), ("handle.delete_many(['k', 'l'])", 'one'),
     ("first(db.list('b'))", 'all'), ("first(handle.scan())", 'one'), ("first(handle.watch('k'))", 'one'),
     ("first(handle.follow())", 'one'), ("db.drop('c')", 'all'),
+    ("db.get('b', 'k', {'consistency': SLOPPY})", 'sloppy_quorum'),
+    ("handle.put('k', 'v', {'consistency': SLOPPY})", 'sloppy_quorum'),
     ("db.get('b', 'k', {'r': 1})", None), ("handle.put('k', 'v', {'w': 1})", None),
     ("handle.delete('k', {'r': 1})", None), ("plain.get('b', 'k')", None), ('db.ping()', None),
     ("handle.registers.put('r', 'v')", None), ("db.registers.get_many('b', ['r'])", None),
@@ -101,7 +103,7 @@ LEVELS_IN_NODE_JS = """
 import { deepStrictEqual } from 'node:assert';
 import { Client } from './lib/client.js';
 
-const [reports, levels, TRUE] = [[], [], true];
+const [reports, levels, TRUE, SLOPPY] = [[], [], true, 'sloppy_quorum'];
 const options = { timeoutMs: 30000, onRequest: (report) => reports.push(report) };
 const db = new Client(process.argv[1], { ...options, consistency: 'all' });
 const [plain, handle] = [new Client(process.argv[1], options), db.bucket('b', { consistency: 'one' })];
@@ -125,7 +127,7 @@ def test_a_report_names_the_level_of_its_call(cluster, patient_clients):
     with shoal.Client(node.address, timeout_ms=30000, on_request=reports.append, consistency='all') as db, \
             shoal.Client(node.address, timeout_ms=30000, on_request=reports.append) as plain:
         names = {'db': db, 'plain': plain, 'handle': db.bucket('b', consistency='one'), 'TRUE': True,
-                 'first': lambda iterable: next(iter(iterable))}
+                 'SLOPPY': 'sloppy_quorum', 'first': lambda iterable: next(iter(iterable))}
         for call, level in LEVELS:
             reports.clear()
             eval(call.replace('{', '**{'), names)

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """A call that names a quorum on a handle with a level gets what it would get if that level were in the
 bucket's settings. Python, Node.js and Go spell the level out themselves, so this compares their requests
-with the node's own rule, for all combinations."""
+with the node's own rule, for all combinations. They always spell out `sloppy_quorum`."""
+import asyncio
+import contextlib
 import importlib
 import itertools
 import json
@@ -12,18 +14,25 @@ import types
 import msgpack
 import pytest
 
-from harness.client_rules import CLIENTS
+from harness.client_rules import CLIENTS, behind_proxies
 from harness.go_client import run_own_tests
 from harness.python_client import shoal
+from harness.ways import Go, NodeJs, Python
 
 levels = importlib.import_module('shoal._levels')
 
 pytestmark = pytest.mark.quick
 
-LEVELS = 'any', 'one', 'two', 'three', 'quorum', 'all', 'local_one', 'local_quorum', 'each_quorum'
+LEVELS = ('any', 'one', 'two', 'three', 'quorum', 'all', 'local_one', 'local_quorum', 'each_quorum',
+          'sloppy_quorum')
 COUNTS = None, 1, 2, 3, 4, 'one', 'quorum', 'all', 'global_quorum', 'each_quorum'
 OWNERS = None, 0, 1, 2, 'quorum', 'all'
 NAMES = {'get': ('n', 'r', 'pr'), 'put': ('n', 'w', 'pw')}
+READS, WRITES = {'r': 'quorum', 'pr': 1}, {'w': 'quorum', 'pw': 1}
+# The numbers of `sloppy_quorum` for each method. They are for a put that does not overwrite, and for a delete
+# that has a context.
+SLOPPY = {'get': READS, 'put': WRITES, 'delete': WRITES, 'change': READS | WRITES, 'list': {'r': 'quorum'},
+          'scan': {'r': 'quorum'}, 'drop': {'r': 'quorum'} | WRITES, 'follow': {}}
 NODE_JS = """
 import { readFileSync } from 'node:fs';
 const { spellOutLevel } = await import(process.argv[1]);
@@ -99,3 +108,49 @@ def test_a_quorum_that_spans_regions_works_on_a_handle_with_a_level(cluster):
         handle = db.bucket('b', consistency='all')
         assert handle.put('k', 'v', w='each_quorum').owners == 1
         assert handle.get('k', r='global_quorum').values == [b'v']
+
+
+@pytest.fixture(params=['Python', 'Node.js', pytest.param('Go', marks=pytest.mark.slow)])
+def library(request, cluster, patient_clients):
+    """A way in, and the proxy that records its requests."""
+    proxy, = behind_proxies(cluster, 'a')
+    if request.param == 'Python':
+        with shoal.Client(proxy.address, timeout_ms=30000) as db, \
+                contextlib.closing(asyncio.new_event_loop()) as loop:
+            yield Python(db, loop), proxy
+    else:
+        with contextlib.closing({'Node.js': NodeJs, 'Go': Go}[request.param](proxy)) as way:
+            yield way, proxy
+
+
+def sent_quorums(library, call, bucket, *options):
+    """Yields the method of each request of the call, and its level and quorums."""
+    way, proxy = library
+    proxy.requests.clear()
+    assert way(call, bucket, 'k', *options).code == 'ok', call
+    for method, params in proxy.requests:
+        if method.removesuffix('_many') in SLOPPY:
+            given = params[-1] if isinstance(params[-1], dict) else params[1][0][-1]
+            yield method.removesuffix('_many'), {name: value for name, value in given.items()
+                                                 if name in ('consistency', *levels.OF_LEVEL)}
+
+
+def test_the_sloppy_level_is_sent_as_the_numbers_that_each_method_takes(library):
+    level, methods = {'consistency': 'sloppy_quorum'}, set()
+    for call, options in itertools.product(Python.calls, [(level,), ({}, level)]):
+        if call.startswith('delete'):
+            library[1].node.call('put', call, 'k', 'v')
+        for method, sent in sent_quorums(library, call, call, *options):
+            assert sent == SLOPPY[method], (call, method)
+            methods.add(method)
+    assert methods == SLOPPY.keys()
+    assert dict(sent_quorums(library, 'overwrite', 'b', {'w': 1}, level)) == {
+        'get': READS, 'put': {'w': 1, 'pw': 1}}
+
+
+def test_a_write_that_leaves_its_read_to_the_node_gives_that_read_a_weak_level_too(library):
+    for call in 'overwrite', 'delete':  # The bucket `latest` has `lww`.
+        (_, sent), = sent_quorums(library, call, 'latest', {'consistency': 'sloppy_quorum'})
+        assert sent == READS | WRITES, call
+        (_, sent), = sent_quorums(library, call, 'latest', {'w': 1}, {'consistency': 'one'})
+        assert sent == {'r': 1, 'pr': 1, 'w': 1, 'pw': 1}, call

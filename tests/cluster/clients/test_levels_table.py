@@ -13,7 +13,7 @@ from harness.ways import ways_through
 
 REPLICAS = 3
 OWNERS_NEEDED = {'any': 0, 'one': 1, 'two': 2, 'three': 3, 'quorum': 2, 'all': 3, 'local_one': 1,
-                 'local_quorum': 2, 'each_quorum': 2}
+                 'local_quorum': 2, 'each_quorum': 2, 'sloppy_quorum': 1}
 # The key of each call. Nothing changes `kept`.
 KEYS = {'get': 'kept', 'get_many': 'kept', 'watch': 'kept', 'list': 'kept', 'scan': 'kept', 'follow': 'kept',
         'export': 'kept', 'import': 'kept', 'backup': 'kept', 'restore': 'kept', 'put': 'plain',
@@ -21,6 +21,7 @@ KEYS = {'get': 'kept', 'get_many': 'kept', 'watch': 'kept', 'list': 'kept', 'sca
         'delete_many': 'plain', 'add': 'counter', 'read': 'counter', 'set_add': 'set', 'set_remove': 'set',
         'map_set': 'map', 'drop': 'doomed', 'register': 'kept'}
 WITH_COUNTS = {'get', 'put', 'overwrite', 'update', 'delete', 'read', 'map_set'}
+PAGED = {'list', 'scan', 'export', 'backup', 'restore', 'drop'}
 EVERY_OWNER = {'n': 3, 'r': 'all', 'pr': 'all', 'w': 'all', 'pw': 'all'}
 
 # Owners down, the options of a handle, a call with its own options, and whether it succeeds.
@@ -54,6 +55,13 @@ HANDLES = [
     (2, {'consistency': 'quorum'}, 'get', {'r': 2}, False),
     (2, {'consistency': 'quorum'}, 'put', {'w': 1}, True),
     (2, {'consistency': 'any'}, 'put', {'w': 2}, True),
+    (2, {'consistency': 'sloppy_quorum'}, 'overwrite', {'w': 2}, True),
+    (2, {'consistency': 'sloppy_quorum'}, 'put', {'pw': 2}, False),
+    # Without a level, the read of an overwrite is at the default one.
+    (2, {'dw': 0}, 'put', {'w': 1}, True),
+    (2, {'dw': 0}, 'overwrite', {'w': 1}, False),
+    (2, {'dw': 0}, 'put_many', {'w': 1}, False),
+    (2, {'dw': 0}, 'overwrite', {'r': 1, 'w': 1}, True),
 ]
 
 
@@ -62,6 +70,8 @@ def expected_codes(call, level, down):
     if call == 'follow':  # It always reads from a majority.
         if needed == REPLICAS:
             return {'bad_request'}
+        needed = 2
+    if level == 'sloppy_quorum' and call in PAGED:  # Fallbacks have no part in a page.
         needed = 2
     return {'ok'} if needed <= REPLICAS - down else {'unavailable', 'incomplete'}
 
@@ -143,6 +153,19 @@ def test_every_call_meets_its_level_or_fails(cluster):
             if down == 1:
                 check_one_owner_down(ways, make, key_of_victims('strict', 'k'))
     assert not wrong, '\n'.join(wrong[:40])
+
+
+@pytest.mark.nightly
+def test_an_overwrite_at_any_works_without_an_owner(cluster):
+    first, owner = cluster.start('ab', n_max=1, partitions=16, loops=1)
+    key = located(first, 'b', (f'k{number}' for number in range(1000)), owners='b')
+    with ways_through(cluster, first) as ways:
+        owner.kill()
+        wait_until('the other knows it', lambda: any(
+            member['routed_around'] for member in first.status()['members']))
+        for name, way in ways.items():
+            assert way('overwrite', 'b', key, {'consistency': 'any'})[:3] == ('ok', 0, 1), name
+            assert way('overwrite', 'b', key, {'consistency': 'one'}).code == 'unavailable', name
 
 
 @pytest.mark.nightly
