@@ -11,7 +11,7 @@ CORPUS = pathlib.Path(__file__).parents[1] / 'corpus'
 RELEASES = FIRST, FIRST_WITH_EXPORT, *WITH_REGIONS = [
     CORPUS / commit
     for commit in ('7dc81ca', '6925da1', '7520a05', '8311efd', '3a33c82', '2efc47d', '4287676', 'e7dbcc7',
-                   '4fc1306', '00e2aa6', 'b14a0dd', 'a885da3', 'd1f9b6f', 'a83c775')]
+                   '4fc1306', '00e2aa6', 'b14a0dd', 'a885da3', 'd1f9b6f', 'a83c775', 'ba50398')]
 
 
 def expected(release):

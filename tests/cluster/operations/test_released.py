@@ -20,7 +20,8 @@ e7dbcc7 adds no format.
 b14a0dd, a885da3 and d1f9b6f add no format.
 a83c775 adds secondary indexes, the cursors of their queries, and the cursor of a follower of registers. Its
 unwritten-registers.tar.xz has two more backups. Between them, 100 of 400 keys were overwritten, and 50
-registers that did not exist refused a retried put."""
+registers that did not exist refused a retried put.
+ba50398 adds transactions. Transfers between the accounts of a bank were under way when its nodes stopped."""
 import base64
 import json
 import operator
@@ -34,6 +35,7 @@ from harness.cluster import free_block, patiently, refused, shoal, shoald, wait_
 from harness.compression import put_documents, wait_compressed
 from harness.corpus import (CORPUS, FIRST_WITH_EXPORT, RELEASES, WITH_REGIONS, check_values, expected,
                             start_unpacked, unpacked)
+from harness.raw_transactions import item, wait_transactions
 
 pytestmark = pytest.mark.quick
 
@@ -52,6 +54,20 @@ def check_registers(node, fits, release):
         assert answer['value'] == each['value'].encode(), (node.name, each, answer)
         assert fits(answer['version'], each['version']), (node.name, each, answer)
         assert bool(answer.get('expires_ms')) == ('expires' in each['note']), (node.name, each, answer)
+
+
+def check_bank(node, release):
+    """No transfer is torn, and no unfinished one keeps an account locked."""
+    def balances():
+        return [int(node.call('register_get', bank['bucket'], key)['value']) for key in bank['keys']]
+
+    if bank := expected(release).get('bank'):
+        before = balances()
+        assert sum(before) == bank['total'], (node.name, before)
+        wait_transactions([node])
+        node.call('register_commit', [item(key, bank['bucket'], put=str(balance))
+                                      for key, balance in zip(bank['keys'], reversed(before))])
+        assert balances() == before[::-1]
 
 
 def check_groups(node, release):
@@ -114,6 +130,7 @@ def test_clients_find_every_value_and_an_old_context_still_works(cluster):
         for node in nodes:
             check_queries(node, release)
         check_follower_of_registers(nodes[0], release)
+        check_bank(nodes[2], release)
         for node in nodes:
             node.kill()
 
@@ -165,6 +182,7 @@ def find_and_change_registers_and_data_types(cluster, release):
     for node in nodes:
         check_registers(node, operator.eq, release)
         check_types(node, {'r': 'all'}, release)
+    check_bank(far, release)
 
     name, gone = expected(release)['registers'][0], expected(release)['deleted_register']
     far.call('register_put', name['bucket'], name['key'], 'third', {'if_match': name['version']})
@@ -281,6 +299,7 @@ def test_an_export_file_with_registers_and_data_types_imports_whole(cluster):
         check_registers(node, operator.gt, release)
         check_groups(node, release)
         check_types(node, {'r': 'all'}, release)
+        check_bank(node, release)
 
 
 @pytest.mark.parametrize('release', [
@@ -304,6 +323,7 @@ def test_backups_restore_and_their_directories_take_new_ones(cluster, release):
         check_registers(new, operator.gt, release)
         check_types(new, {}, release)
         check_groups(new, release)
+        check_bank(new, release)
         backups.node, second = old[0], backups.keys(2)
         added = backups.take()
         assert added['number'] == 3 and added['changed'] < added['keys'] / 2, added
@@ -311,6 +331,7 @@ def test_backups_restore_and_their_directories_take_new_ones(cluster, release):
         backups.node = new
         assert backups.json('restore', '--exact')['backup'] == 3
         check_values(new, {}, release)
+        check_bank(new, release)
 
 
 def test_backups_with_registers_that_were_never_written_restore(cluster):
