@@ -22,9 +22,7 @@ pytestmark = pytest.mark.upgrade
 HELPERS = pathlib.Path(__file__).parent / 'interfaces'
 # Some changes are reported although they break no program, such as a raised limit or a wider type of a
 # parameter. Put a part of such a finding here, with the reason. Empty the list after a release.
-HARMLESS = [
-    'node/package.json asks for 26 instead of 18',  # users have Node.js 26, and their programs need no change
-]
+HARMLESS = []
 
 
 def code_of(headers):
@@ -144,9 +142,10 @@ PLANTED = [
                           ('node/package.json', r'"require": {.*?},', '', '. require default Client'),
                           ('node/package.json', r'">=\d+', '">=100', 'package.json asks for 100'),
                           ('node/lib/client.js', r'^export { sessionStore.*?$', '', '. default sessionStore'),
-                          ('node/index.d.ts', r'^export (class Timeout)', r'declare \1', 'Timeout has lost'),
+                          ('node/lib/error_types.d.ts', r'^export (class Timeout)', r'declare \1',
+                           'Timeout has lost'),
                           ('node/index.d.ts', r'class Client\b', r'abstract \g<0>', 'Client has lost'),
-                          ('node/index.d.ts', r'class Full\b', 'interface Full', 'Full has lost'),
+                          ('node/lib/error_types.d.ts', r'class Full\b', 'interface Full', 'Full has lost'),
                           ('node/lib/client.js', r'^  (async )?ping\b', r'\g<0>s', 'lost Client.ping'),
                           ('node/lib/bucket.js', r'^  (async )?touch\b', r'\g<0>s', 'BucketRegisters.touch'),
                           ('node/lib/session_store.js', r'async touch\b', r'\g<0>s', 'SessionStore.touch'),

@@ -306,6 +306,7 @@ def test_only_a_node_that_lists_the_methods_gets_them(cluster, library):
 
 
 @pytest.mark.upgrade
+@pytest.mark.old_releases
 @each_library
 def test_transactions_wait_for_the_last_node_of_0_14(cluster, library):
     tree = last_release.built(os.environ['BUILD'], last_release.V0_14)

@@ -17,7 +17,7 @@ from harness.cluster import environment, shoal, wait_until
 from harness.compose import (IMAGE, LABEL, NAMES, PAGE, PROJECT, SECOND_PAGE, SHARED_IMAGE, ComposeReader,
                              compose_project, own_project)
 from harness.engine import BASE, ROOT, compose_command, last_line, run
-from harness.last_release import GIT, V0_8, V0_9, V0_10, V0_11, V0_12, V0_13, V0_14
+from harness.last_release import GIT, V0_8, V0_9, V0_10, V0_11, V0_12, V0_13, V0_14, V0_15
 from harness.manual import read, snippet
 from harness.reader import ALIAS
 
@@ -186,7 +186,7 @@ def test_a_small_project_upgrades_with_one_command_and_runs_until_then(composed,
 
 @pytest.mark.parametrize('release, version',
                          [(V0_8, '0.8.0'), (V0_9, '0.9.0'), (V0_10, '0.10.0'), (V0_11, '0.11.0'),
-                          (V0_12, '0.12.0'), (V0_13, '0.13.0'), (V0_14, '0.14.0')])
+                          (V0_12, '0.12.0'), (V0_13, '0.13.0'), (V0_14, '0.14.0'), (V0_15, '0.15.0')])
 def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_path, release, version):
     names = [name for name in NAMES if name != 'node4']
     with own_project(tmp_path, 'shop') as reader:

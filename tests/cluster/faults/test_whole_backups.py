@@ -375,6 +375,7 @@ def test_the_status_advises_upgrading_a_tool_that_reads_without_a_watch(cluster)
 
 
 @pytest.mark.upgrade
+@pytest.mark.old_releases
 def test_the_tool_of_0_14_takes_backups_and_heeds_the_mark(cluster):
     def old(*arguments):
         return subprocess.run([tree / 'build' / TOOL, *arguments, '--node', a.address], capture_output=True,

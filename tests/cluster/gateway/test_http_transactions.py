@@ -271,7 +271,8 @@ def test_a_node_that_does_not_list_the_methods_gets_no_transaction(cluster: Clus
         assert [bool(proxy.heard(f'register_{command}')) for proxy in proxies] == [False, False, True]
 
 
-@pytest.mark.slow
+@pytest.mark.upgrade
+@pytest.mark.old_releases
 def test_a_commit_is_refused_until_the_last_node_of_0_14_is_upgraded(cluster: Cluster) -> None:
     tree = last_release.built(os.environ['BUILD'], last_release.V0_14)
     if not tree:

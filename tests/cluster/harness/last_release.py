@@ -12,6 +12,7 @@ import pathlib
 import subprocess
 import sys
 
+V0_15 = 'ba50398081736f187bd1e61c497eaa361ac390ea'
 V0_14 = 'a83c775aae5f440583338fe72172a970c45f0b21'
 V0_13 = 'd1f9b6f740b447405ac66305b90b2974b5ceb662'
 V0_12 = 'a885da3eb58a61d317ca844ae88ed1175262b27e'
@@ -26,14 +27,14 @@ V0_4 = '8311efdf44b96834ea664d304375b1f9e9462a51'
 V0_3 = '7520a05cfd4bc201eabcdbb33003fc163566cd46'
 V0_2 = '6925da1150b2da8a1ae2e97ea5072292e079d77d'
 V0_1 = '7dc81ca0e403a73d5581a95d563155e4c70ea46f'
-LAST = V0_14
+LAST = V0_15
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 HISTORY = os.environ.get('TESTS_HISTORY') or ROOT / '.git'  # tests/mutants.py runs a copy without it
 GIT = ['git', '-c', 'safe.directory=*', f'--git-dir={HISTORY}']  # root may test another user's checkout
 SHOALD, LIBSHOAL = 'node/io/shoald', 'proto/client/libshoal.so.0.1.0'
 TOOL = 'proto/client/shoal'
 # The further programs of each release that the tests use.
-BESIDES_SHOALD = dict.fromkeys([V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5],
+BESIDES_SHOALD = dict.fromkeys([V0_15, V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5],
                                [LIBSHOAL, TOOL])
 
 

@@ -179,7 +179,7 @@ def roll(nodes, wait_rounds):
     wait_rounds()
 
 
-@releases(V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5)
+@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5)
 def test_a_rolling_upgrade_of_two_regions_under_load_loses_nothing(cluster, release):
     def connect(client, region):
         return stack.enter_context(client(','.join(node.address for node in region), timeout_ms=TIMEOUT_MS))
@@ -243,7 +243,7 @@ class Poster:
         assert sorted(key for key, values in self.copy.items() if values) == last
 
 
-@releases(V0_13, V0_12, V0_11, V0_10, V0_9)
+@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9)
 def test_a_trial_upgrade_under_load_can_be_taken_back(cluster, release):
     """All members but one are upgraded and go back: one after a stop, and one after a crash. Epochs pass
     meanwhile, so that the new nodes purge and compact, too."""
@@ -365,7 +365,7 @@ def check_reads(node, reads, **options):
         assert answer[name] == value, (node.name, bucket, key, answer)
 
 
-@releases(V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5, V0_4, V0_3)
+@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5, V0_4, V0_3)
 def test_each_version_repairs_itself_from_the_other(cluster, release):
     """Between regions there are no hints, and each has one node. So only repair can bring the data."""
     (old,), (new,) = start_regions(cluster, 'eu', 'us', count=1, new=['us1'], old=release)
@@ -377,7 +377,7 @@ def test_each_version_repairs_itself_from_the_other(cluster, release):
         wait_settled([old, new])
         check_reads(away, reads)
     # Nodes report their repairs from 0.11 on.
-    reports = release in (LAST, V0_13, V0_12, V0_11)
+    reports = release in (LAST, V0_14, V0_13, V0_12, V0_11)
     left_out = [] if reports else [{'name': old.name, 'reason': 'old_version'}]
     wait_until('the sums of repairs name the nodes that they lack',
                lambda: new.status()['repairs']['left_out'] == left_out)
@@ -527,6 +527,7 @@ def test_indexes_wait_for_all_members_and_then_keep_0_13_out(cluster):
     wait_advice(new, 'b runs a release before 0.14')
 
 
+@pytest.mark.old_releases
 def test_transactions_wait_for_all_members_and_then_keep_0_14_out(cluster):
     def switch(node, program):
         node.stop()
@@ -594,7 +595,7 @@ def test_groups_wait_for_all_members_and_keep_old_clients_working(cluster):
     backups.json('backups', '--verify')
 
 
-@releases(V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5)
+@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5)
 def test_a_wiped_node_catches_up_from_the_other_version(cluster, release):
     for new in ['eu1'], ['us2', 'us3']:
         (wiped, *others), = start_regions(cluster, new[0][:2], new=new, old=release)
@@ -665,6 +666,7 @@ def start_release_6(cluster, **settings):
     return nodes
 
 
+@pytest.mark.old_releases
 def test_go_refuses_transactions_until_the_last_node_of_0_14_is_upgraded(cluster):
     """The buckets lead to either node. The old one would close the connection at a large commit, whose
     outcome would then be open."""
@@ -725,7 +727,7 @@ def test_no_client_lets_an_old_node_drop_without_the_quorum(cluster):
             assert outcome.code == code, (name, first_partition, bucket, options, outcome)
 
 
-@releases(V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5)
+@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5)
 def test_an_old_c_program_works_with_both_libraries_and_both_nodes(cluster, release):
     """It is compiled once, with the old headers. The loader takes the library by its soname."""
     headers, program = old_tree(release) / 'proto/client', cluster.directory / 'program'
@@ -796,7 +798,7 @@ def test_a_node_without_consistency_levels_never_serves_a_weaker_one(cluster):
     assert (read['values'], read['answers']['owners']) == ([], 2)
 
 
-@releases(V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6)
+@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6)
 def test_followers_of_both_releases_copy_a_bucket_while_the_nodes_are_upgraded(cluster, release):
     """Each step takes a few pages, so the cursors go back and forth between old and new nodes."""
     def take(pages):
