@@ -331,7 +331,8 @@ COMMAND(BUCKETS, tool_buckets, 0, "buckets", "", 0, 0, "", "lists the buckets wi
     "records of each bucket. So a much larger bucket can hide a small one. The chance\n"
     "is 1 in 1,800 for each such pair, or 1 in 255 if both have only registers. The\n"
     "settings are those of the first node that answers. A token shows only its own\n"
-    "buckets.\n"
+    "buckets. A bucket is marked as sloppy if its reads or writes need no majority of\n"
+    "a key's owners, and as unsynced if its dw is 0.\n"
     "Exit code 0: some node answered (the others are named); 2: none did.\n")
 COMMAND(GROUP, tool_group, 0, "group", "[BUCKET [SEPARATOR]]", 0, 2, "seconds",
     "keeps keys that begin alike on the same nodes",
