@@ -87,6 +87,14 @@ CHECK(backup, check_backup, CHECK_ONE_IS_ENOUGH,
 CHECK(give_up, check_give_up, 0,
     "No setting or hold keeps the cluster from giving up a lost member",
     "End a hold with `shoal hold 0`, and set give_up_after to a time")
+CHECK(strict_quorums, check_strict_quorums, 0,
+    "By default, reads and writes need a majority of a key's owners",
+    "If that suits the data, do nothing. Otherwise remove those settings and run `shoal reload`. "
+    "`shoal buckets` shows what each bucket gets")
+CHECK(synced_writes, check_synced_writes, 0,
+    "By default, writes are synced before they are acknowledged",
+    "If that suits the data, do nothing. Otherwise remove `default_dw = 0` or the section's "
+    "`dw = 0`, and run `shoal reload`")
 CHECK(sizing, check_by_hand, 0,
     "Loops and partitions suit the data to come",
     "See manual/operate/sizing.md")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What `shoal doctor` and the status say about the set-up."""
+"""What `shoal doctor`, `shoal buckets` and the status say about the set-up."""
+import base64
 import json
 
 from harness.cluster import shoal, wait_until
@@ -27,3 +28,15 @@ def wait_check(node, name, result, words=''):
 
 def advice_on(node, name):
     return [each for each in node.status()['advice'] if each['about'] == name]
+
+
+def buckets(node, *flags):
+    """The output of `shoal buckets`, which has none until a node has figures."""
+    return wait_until('it has figures', lambda: shoal('buckets', '--node', node.address, *flags).stdout)
+
+
+def marks(node, *flags):
+    """The marks of `shoal buckets` by bucket. The key None stands for any other bucket."""
+    told = json.loads(buckets(node, '--json', *flags))
+    return {None: told['default_marks'],
+            **{base64.b64decode(row['bucket']).decode(): row['marks'] for row in told['buckets']}}
