@@ -21,12 +21,12 @@ from harness.admin import wait_advice, with_admin
 from harness.backups import Backups
 from harness.c_programs import CC, FLAGS, WRITES_REACH_ALL, run_program
 from harness.changes import command, filled, repeating
-from harness.cluster import (SHOALD, Skipped, patiently, refused, shoal as tool, wait_until, wait_voting,
-                             wait_whole)
-from harness.doctor import advice_on, doctor
+from harness.cluster import (SHOALD, Skipped, located, patiently, refused, shoal as tool, wait_until,
+                             wait_voting, wait_whole)
+from harness.doctor import advice_on, buckets, doctor, marks
 from harness.gateway import uuid7
 from harness.last_release import (LAST, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11,
-                                  V0_12, V0_13, V0_14)
+                                  V0_12, V0_13, V0_14, V0_15)
 from harness.node_client import NodeClient
 from harness.python_client import shoal
 from harness.raw_transactions import item, value_at
@@ -41,6 +41,7 @@ pytestmark = pytest.mark.upgrade
 TIMEOUT_MS = 30000
 HOUR_MS = 3600000
 EVERY_OWNER = {'r': 'all', 'pr': 'all', 'sloppy': False}
+OLD_DEFAULTS = {'default_consistency': 'none', 'default_dw': 0}  # those of all releases before 1.0
 FEATURE_H = last_release.ROOT / 'node/base/feature.h'
 FEATURES = set(re.findall(r'\[FEATURE_\w+\] = "(\w+)"', FEATURE_H.read_text()))
 EARLY_FEATURES = FEATURES - {'indexes', 'transactions'}  # what a cluster with 0.6 or 0.7 can have
@@ -747,6 +748,7 @@ def test_an_old_c_program_works_with_both_libraries_and_both_nodes(cluster, rele
 def test_both_releases_read_each_others_figures_and_defaults(cluster):
     nodes = old, new = with_admin(cluster, 'ab')
     old.program = old_tree(V0_3) / 'build' / last_release.SHOALD
+    new.settings.update(OLD_DEFAULTS)
     for node in nodes:
         node.settings['[bucket x]\nr'] = 'one'
         node.start()
@@ -769,6 +771,7 @@ def test_a_node_of_0_13_ignores_the_general_defaults_and_both_releases_say_so(cl
     nodes = old, new = cluster.add_group('ab')
     old.program = old_tree(V0_13) / 'build' / last_release.SHOALD
     old.variables['SHOAL_DEFAULT_DW'] = '2'
+    new.settings.update(OLD_DEFAULTS)
     for node in nodes:
         node.start()
     wait_whole(nodes)
@@ -776,6 +779,73 @@ def test_a_node_of_0_13_ignores_the_general_defaults_and_both_releases_say_so(cl
     reload(new, default_dw=2)
     wait_until('both see other defaults', lambda: differing(old) and differing(new))
     assert new.call('put', 'b', 'k', 'v')['acks']['durable'] == 2
+
+
+def start_beside_0_15(cluster, names, **settings):
+    """Only the first node is of this release. Its file keeps the defaults of 0.15."""
+    new, *others = nodes = cluster.add_group(names, partitions=16, loops=1, **settings)
+    new.settings.update(OLD_DEFAULTS)
+    for node in others:
+        node.program = old_tree(V0_15) / 'build' / last_release.SHOALD
+    wait_voting([node.start() for node in nodes])
+    return nodes
+
+
+def test_a_cluster_with_0_15_is_healthy_while_all_nodes_have_the_same_defaults(cluster):
+    def wait_verdict(title):
+        wait_until(f'all say "{title}"',
+                   lambda: all(node.status()['verdict']['title'] == title for node in nodes))
+
+    new, *old = nodes = start_beside_0_15(cluster, 'abc')
+    wait_verdict('Healthy')
+    assert reload(new, default_consistency='sloppy_quorum')['applied'] == []  # It is the same level.
+    assert not differing(new) and new.call('put', 'b', 'k', 'v')['acks']['durable'] == 0
+
+    reload(new, default_consistency=None, default_dw=None)
+    wait_verdict('Needs attention')
+    for node in nodes:
+        wait_until('it names the settings', lambda node=node: any(
+            '`default_consistency` and `default_dw`' in each['text'] for each in node.status()['advice']))
+    for node in old:  # as the advice says
+        reload(node, default_consistency='local_quorum', default_dw=1)
+    wait_verdict('Healthy')
+    assert old[0].call('put', 'b', 'other', 'v')['acks']['durable'] >= 2
+
+
+def test_the_tool_shows_what_is_sloppy_or_unsynced_at_a_node_of_0_15(cluster):
+    """There, a section with a number takes nothing of the default level."""
+    sections = '[bucket three]\nw = 3\n[bucket safe]\nconsistency = quorum\ndw = 1\n[bucket x]\ndw = 2\n'
+    new, old, _ = start_beside_0_15(cluster, 'abc')
+    reload(old, sections)
+    old.drop_client()  # 0.15 closes its connections.
+    both = ['sloppy', 'unsynced']
+    assert marks(old) == {None: both, 'three': both, 'safe': [], 'x': ['sloppy']}
+    assert 'Any other bucket  (dw = 0, consistency = sloppy_quorum)  sloppy, unsynced' in buckets(old)
+    reload(old, sections, default_consistency='local_quorum', default_dw=1)
+    assert marks(old) == {None: [], 'three': ['sloppy'], 'safe': [], 'x': []}
+    assert 'Any other bucket' not in buckets(old)
+    check = doctor('--node', new.address)[1]['synced_writes']
+    assert check['text'].endswith("default_dw = 0 (at a); the node's release lacks this check (at b, c)")
+
+
+def test_an_owner_of_0_15_gets_the_numbers_of_sloppy_quorum(cluster):
+    """All nodes default to a majority of the owners, so only the forwarded numbers let a fallback count."""
+    new, old, away = nodes = start_beside_0_15(cluster, 'abc', n_max=2)
+    for node in nodes:
+        reload(node, default_consistency='local_quorum', default_dw=1)
+        node.drop_client()  # 0.15 closes its connections.
+    key, level = located(new, 'b', map(str, range(200)), not_owners='a'), {'consistency': 'sloppy_quorum'}
+    refused('bad_request', 'consistency', old.call, 'put', 'b', key, 'v', level)
+    away.kill()
+    wait_until('both know', lambda: all(
+        any(each['routed_around'] for each in node.status()['members']) for node in (new, old)))
+    acks = new.call('put', 'b', key, 'first', level)['acks']
+    assert (acks['owners'], acks['fallbacks']) == (1, 1)
+    new.call('put', 'b', key, 'second', {**level, 'overwrite': True})
+    assert new.call('get', 'b', key, level)['values'] == [b'second']
+    new.call('delete', 'b', key, level)
+    assert new.call('get', 'b', key, {**level, 'notfound_ok': True})['values'] == []
+    refused('unavailable', '', new.call, 'put', 'b', key, 'v')
 
 
 @pytest.mark.old_releases
@@ -796,6 +866,7 @@ def test_a_node_without_consistency_levels_never_serves_a_weaker_one(cluster):
     assert error.details == {'may_apply': False, 'reason': 'lacks_feature'}
     read = new.call('get', 'b', keys[False], level)
     assert (read['values'], read['answers']['owners']) == ([], 2)
+    new.call('put', 'b', keys[False], 'v')  # The default level does not keep a write from such an owner.
 
 
 @releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6)
