@@ -11,8 +11,11 @@
 
 static const char *const rules[] = {
     [DEMO_LATE] = "every request is answered within its timeout and a second",
-    [DEMO_WRONG_GET] = "every get of a loaded record returns it, or `incomplete`",
-    [DEMO_WRONG_PUT] = "every put is acknowledged by two nodes, or fails with its counts",
+    [DEMO_WRONG_GET] = "every get of a loaded record returns it, or says that too few answered",
+    [DEMO_WRONG_PUT] =
+        "every put is synced by two nodes, by default owners, or fails with its counts",
+    [DEMO_CHOICE] =
+        "sloppy_quorum serves keys that the default refuses, and hints go to the owners",
     [DEMO_LOST] = "every acknowledged write is there afterwards",
     [DEMO_REGISTER] = "every name has exactly one winner, and every counter is exact",
     [DEMO_STUCK] = "the cluster recovers within a minute",
@@ -119,7 +122,7 @@ static bool run(struct demo *demo)
     step(2, "Reading every record back at quorum, from each node in turn");
     if (!demo_read(demo))
         return false;
-    step(3, "Writers and readers go on while two nodes die and come back");
+    step(3, "Two nodes die and come back, while clients read and write at two consistency levels");
     if (!demo_storm(demo))
         return false;
     begun_us = shoal_now_us();
@@ -130,7 +133,7 @@ static bool run(struct demo *demo)
         demo->drained_us = shoal_now_us() - begun_us;
     if (!demo_verify(demo, SHOAL_ALL, &demo->verify_all) || !demo_verify_claims(demo))
         return false;
-    step(5, "Fallback nodes hand their copies to the owners; then the same check at quorum");
+    step(5, "Fallback nodes deliver their hints to the owners; then the same check at quorum");
     if (!demo_wait_drained(demo))
         return false;
     if (demo->drained_us == 0)
@@ -174,15 +177,17 @@ static void report(struct demo *demo, bool complete)
            "errors");
     print_stats("load", &demo->load);
     print_stats("read back", &demo->read);
-    print_stats("gets in the storm", &demo->gets);
-    print_stats("puts in the storm", &demo->puts);
+    print_stats("storm: default get", &demo->gets[DEMO_DEFAULT]);
+    print_stats("storm: default put", &demo->puts[DEMO_DEFAULT]);
+    print_stats("storm: sloppy get", &demo->gets[DEMO_SLOPPY]);
+    print_stats("storm: sloppy put", &demo->puts[DEMO_SLOPPY]);
     print_stats("verify at r=all", &demo->verify_all);
     print_stats("verify at quorum", &demo->verify_quorum);
     print_stats("each replica alone", &demo->verify_alone);
     print_stats("after the restore", &demo->verify_restored);
     if (demo->killed_us) {
         printf("  two nodes were away for %.1f s; from %.1f s after the kill until their "
-               "restart,\n  no request failed or took more than %.1f s\n",
+               "restart,\n  no sloppy request failed or took more than %.1f s\n",
                (double)demo->down_us / 1e6,
                demo->slow_us ? (double)(demo->slow_us - demo->killed_us) / 1e6 : 0.0,
                (double)DEMO_SLOW_US / 1e6);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * shoal-demo: what `deploy/cluster demo` runs against its six nodes. Loads a file, reads it back,
- * kills two nodes under load, starts them again, and checks that everything that was acknowledged
- * is there, and that registers gave exact results. Then it wipes a node, and checks each replica
- * alone; each also changes a cart, which the nodes merge. Last, it drops a bucket and restores it
- * from a backup. Not installed. */
+ * kills two nodes under load at the default level and at `sloppy_quorum`, starts them again, and
+ * checks that everything that was acknowledged is there, and that registers gave exact results.
+ * Then it wipes a node, and checks each replica alone; each also changes a cart, which the nodes
+ * merge. Last, it drops a bucket and restores it from a backup. Not installed. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -27,6 +27,9 @@ enum {
     DEMO_VIOLATIONS_SHOWN = 5,
     DEMO_TEXT_SIZE = 512,
 };
+
+/* The storm sends half of its requests at each of these levels. */
+enum demo_level { DEMO_DEFAULT, DEMO_SLOPPY, DEMO_LEVELS };
 
 /* A record is one line of the file that the demo loads. */
 struct demo_record {
@@ -52,9 +55,11 @@ struct demo_claim {
 /* The kinds of failure that the demo checks for. */
 enum demo_rule {
     DEMO_LATE,      /* An answer came more than a second after the timeout. */
-    DEMO_WRONG_GET, /* A get of a loaded record returned neither the record nor `incomplete`. */
-    /* A put was not acknowledged by two nodes, and did not fail with its counts either. */
+    DEMO_WRONG_GET, /* A get of a loaded record neither returned it nor missed its quorum. */
+    /* A put was not synced by the nodes that its level needs, and did not fail with its counts
+     * either. */
     DEMO_WRONG_PUT,
+    DEMO_CHOICE,   /* the two levels did not differ as they should, or no hint was delivered */
     DEMO_LOST,     /* an acknowledged write is not there */
     DEMO_REGISTER, /* A name does not have exactly one winner, or a count is wrong. */
     DEMO_STUCK,    /* something did not come to an end in time */
@@ -83,12 +88,12 @@ struct demo {
     uint64_t broken[DEMO_RULES];
     uint64_t breaches; /* the sum of `broken` */
 
-    struct request_stats load, read, gets, puts, verify_all, verify_quorum, verify_alone,
-        verify_restored;
+    struct request_stats load, read, verify_all, verify_quorum, verify_alone, verify_restored;
+    struct request_stats gets[DEMO_LEVELS], puts[DEMO_LEVELS]; /* of the storm */
     /* How long the wiped node took to refill after its start, and how many keys it then had. */
     uint64_t refilled_us, refilled_keys;
-    /* When the two nodes were killed, and when the last request failed or was slow before their
-     * restart. */
+    /* When the two nodes were killed, and when the last sloppy request failed or was slow before
+     * their restart. */
     uint64_t killed_us, slow_us;
     uint64_t down_us;    /* how long the two killed nodes were down */
     uint64_t pending;    /* how many hints the nodes held when the verifying began */
@@ -141,7 +146,7 @@ void demo_key_text(unsigned index, char text[static 16]);
 /* Each of these waits for at most a minute. `*ret_pending` gets the number of hints that the nodes
  * then hold. */
 bool demo_wait_serving(struct demo *demo, uint64_t *ret_pending);
-bool demo_wait_drained(struct demo *demo);
+bool demo_wait_drained(struct demo *demo); /* also checks that hints have been delivered */
 /* Waits until the zone's two nodes reach each other. */
 bool demo_wait_zone(struct demo *demo, unsigned zone);
 bool demo_watch_refill(struct demo *demo, uint64_t begun_us);

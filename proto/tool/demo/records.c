@@ -8,7 +8,9 @@
 
 #include <stdlib.h>
 
-enum { DEPTH = 64, VERIFY_US = 30 * 1000 * 1000, REDO_PAUSE_MS = 200 };
+/* Puts wait for syncs, and those that are under way together share one. */
+enum { GET_DEPTH = 64, PUT_DEPTH = 256 };
+enum { VERIFY_US = 30 * 1000 * 1000, REDO_PAUSE_MS = 200 };
 
 /* A pass sends one request for each item. The records have the first item numbers, and the keys
  * that the storm overwrites follow. */
@@ -52,7 +54,7 @@ static void submit(struct pass *pass, uint32_t item)
         request.key = (struct shoal_bytes){text, strlen(text)};
     }
     r = shoal_submit(pass->shoal, &request, NULL);
-    assert(r == 0); /* DEPTH is far below what a handle takes */
+    assert(r == 0); /* the depth is far below what a handle takes */
 }
 
 static void check_record(struct pass *pass, const struct demo_record *record,
@@ -135,10 +137,11 @@ static void take(struct pass *pass, const struct shoal_reply *reply)
 /* Makes one pass over the items from `sent` to `count`. */
 static bool run_round(struct pass *pass, unsigned count)
 {
+    const unsigned depth = pass->method == SHOAL_PUT ? PUT_DEPTH : GET_DEPTH;
     struct shoal_reply reply;
 
     while (pass->sent < count || shoal_under_way(pass->shoal) > 0) {
-        while (pass->sent < count && shoal_under_way(pass->shoal) < DEPTH)
+        while (pass->sent < count && shoal_under_way(pass->shoal) < depth)
             submit(pass, pass->items[pass->sent++]);
         if (shoal_step(pass->shoal, -1))
             return false;

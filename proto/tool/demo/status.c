@@ -78,9 +78,20 @@ bool demo_wait_serving(struct demo *demo, uint64_t *ret_pending)
 
 bool demo_wait_drained(struct demo *demo)
 {
+    long long delivered = 0;
     uint64_t pending;
 
-    return wait_for(demo, true, "waiting for fallbacks to hand over copies", &pending);
+    if (!wait_for(demo, true, "waiting for fallbacks to hand over copies", &pending))
+        return false;
+    for (unsigned node = 0; node < DEMO_NODES; node++) {
+        json_auto_t *status = ask_status(demo, node);
+
+        delivered += json_get_number(json_object_get(status, "counters"), "handed_off");
+    }
+    printf("  %lld hints have been delivered, and none is left\n", delivered);
+    if (delivered == 0)
+        demo_broken(demo, DEMO_CHOICE, "no fallback has delivered a hint");
+    return true;
 }
 
 /* Pauses briefly. Once a minute has passed since `begun_us`, it reports `failure` and returns false
