@@ -349,6 +349,7 @@ COMMAND(CONSISTENCY, tool_consistency, ROUTES, "consistency", "", 0, 0, "seconds
     "For each useful pair of levels, it writes through one owner, and reads through\n"
     "another right after the acknowledgement. It prints the latencies, how many reads\n"
     "missed the write, how soon they were fresh, and how many owners may fail.\n"
+    "A write includes a sync to disk, unless the bucket or the cluster has dw = 0.\n"
     "It touches only keys of its own, and deletes them at the end, also after Ctrl-C.\n"
     "All nodes must run 0.7 or later, and a token must allow writing to the bucket.\n"
     "Exit code 0: measured, even if some levels were unavailable; 2: error.\n")
@@ -358,6 +359,7 @@ COMMAND(BENCH, tool_bench, ROUTES, "bench", "", 0, 0,
     "bench --seconds 5 --gets 90",
     "Keeps NODES x CONNECTIONS x DEPTH requests under way (closed loop), on random\n"
     "keys. Ends after --seconds or --requests. The keys stay: see shoal drop.\n"
+    "By default, a write waits for syncs to disk; --dw 0 measures it without them.\n"
     "With --rate, requests are due at fixed times (open loop). A latency counts from\n"
     "that time, also if the request had to wait. The modes are:\n"
     "  mixed    gets, and puts that overwrite\n"

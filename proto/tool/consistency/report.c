@@ -192,7 +192,8 @@ static void print_legend(const struct survey *survey)
         unseen |= pair->fresh_us.max_us >= SURVEY_UNSEEN_US;
     }
     puts(
-        "Latencies are in ms. Each sample is a write, and a read right after its acknowledgement.");
+        "Latencies are in ms. Each sample is a write, and a read right after its acknowledgement.\n"
+        "A write's latency includes a sync to disk, unless the bucket or the cluster has dw = 0.");
     if (unmissed) {
         puts("\"under\" means that no read missed, but these levels promise nothing. The share is\n"
              "what so many samples show with 95 % confidence.");
