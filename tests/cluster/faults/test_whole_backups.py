@@ -277,6 +277,7 @@ def test_a_marked_backup_is_a_failed_run_and_is_restored_only_by_its_number(clus
     assert looked.returncode == 3 and 'part of a transaction' in looked.stderr
     assert take_whole(backups, '--consistency', 'two')['damaged'] == 0
     assert not backups.json('restore')['may_be_torn']
+    take_whole(backups, '--consistency', 'sloppy_quorum')
 
 
 def test_a_backup_without_registers_is_not_marked_for_the_commits_of_others(cluster):
