@@ -129,6 +129,8 @@ def test_every_call_meets_its_level_or_fails(cluster):
     def make(way, call, *options):
         if call == 'drop':
             first.call('put', 'b', keys['doomed'], 'v', {'lww': True, 'w': REPLICAS - down})
+        if call == 'set_remove':  # At `sloppy_quorum`, one owner is not enough to say that a key is missing.
+            first.call('change', 'b', keys['set'], 'set', {'add': ['v']}, {'w': REPLICAS - down})
         # An export of `b` must have no register, or its import would wait for the register's owners.
         return way(call, 'registers' if call == 'register' else 'b', keys[KEYS[call]], *options)
 
