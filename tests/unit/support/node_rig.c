@@ -149,6 +149,12 @@ void node_rig_flush(struct node_rig *rig, unsigned index)
 
 /* --- turns of one event ---------------------------------------------------------------------- */
 
+static bool awaits_disk(const struct node_rig_machine *machine, struct after after)
+{
+    return after.write > machine->written ||
+           (after.synced && machine->unsynced != 0 && after.write >= machine->unsynced);
+}
+
 static void take_effects(struct node_rig *rig, unsigned index)
 {
     struct node_rig_machine *machine = &rig->machines[index];
@@ -158,7 +164,7 @@ static void take_effects(struct node_rig *rig, unsigned index)
         struct bytes bytes = effect_bytes(&machine->effects, effect);
 
         if (effect->kind == EFFECT_DISK_READ || effect->kind == EFFECT_DISK_WRITE ||
-            effect->after.write > machine->written) {
+            awaits_disk(machine, effect->after)) {
             struct node_rig_item *held =
                 rig_enqueue(&machine->held, (struct event){.bytes = bytes});
 
@@ -202,7 +208,11 @@ static void do_write(struct node_rig *rig, unsigned index, const struct node_rig
         return;
     }
     write_and_sync(machine, &held->effect, held->event.bytes);
+    if (machine->syncs_stall && machine->unsynced == 0)
+        machine->unsynced = event.write;
     step(rig, index, &event);
+    if (machine->syncs_stall)
+        return;
     event.kind = machine->syncs_fail > 0 ? EVENT_SYNC_FAILED : EVENT_SYNCED;
     event.error = machine->syncs_fail > 0 ? EIO : 0;
     machine->syncs_fail -= machine->syncs_fail > 0;
@@ -226,10 +236,15 @@ static bool release_one(struct node_rig *rig, unsigned index)
     struct node_rig_machine *machine = &rig->machines[index];
     struct node_rig_item *held;
 
+    if (machine->unsynced != 0 && !machine->syncs_stall) {
+        machine->unsynced = 0;
+        step(rig, index, &(struct event){.kind = EVENT_SYNCED, .write = machine->written});
+        return true;
+    }
     for (held = TAILQ_FIRST(&machine->held); held; held = TAILQ_NEXT(held, next)) {
         if (held->effect.kind == EFFECT_DISK_WRITE  ? !machine->writes_stall
             : held->effect.kind == EFFECT_DISK_READ ? !machine->reads_stall
-                                                    : held->effect.after.write <= machine->written)
+                                                    : !awaits_disk(machine, held->effect.after))
             break;
     }
     if (!held)
@@ -418,7 +433,7 @@ void node_rig_start(struct node_rig *rig, unsigned index)
     r = whole_new(&config, &machine->whole, error);
     assert(r == 0);
     machine->node = machine->whole.node;
-    machine->written = 0;
+    machine->written = machine->unsynced = 0;
     machine->stopped = machine->frozen = false;
     step(rig, index, &start);
     step(rig, index, &space);

@@ -49,6 +49,8 @@ struct node_rig_machine {
     bool refuses;               /* dials that fail are refused, and do not time out */
     unsigned reads_done;
     bool writes_stall, reads_stall;
+    bool syncs_stall;     /* Writes go on, but none is reported as synced. */
+    uint64_t unsynced;    /* the first write whose sync has stalled, or 0 */
     bool reads_fail;      /* for a while: what is on the disk is whole */
     unsigned writes_fail; /* so many of the next writes */
     unsigned syncs_fail; /* and so many of the next syncs: what was written is there all the same */
