@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+"""All nodes share one ext4 file system, as under Compose, and the power fails while its syncs stall.
+The nodes have the default settings."""
+import contextlib
+import fcntl
+import os
+import shutil
+import struct
+import subprocess
+
+import pytest
+
+from harness.cluster import Refused, mounted, not_installed, patiently, wait_until, wait_voting
+from harness.faults import Faults
+
+SHUT_DOWN, WITHOUT_FLUSH = 0x8004587d, 2  # EXT4_IOC_SHUTDOWN and its flag
+STALL_MS, BRIEF = 600000, {'timeout_ms': 300}
+# For each kind of write: its method and parameters behind the key, and the value that it leaves.
+WRITES = {'put': (('put', 'new'), {}, [b'new', b'old']),
+          'overwrite': (('put', 'new'), {'overwrite': True}, [b'new']),
+          'delete': (('delete',), {}, []),
+          'lww': (('put', 'new'), {'lww': True}, [b'new']),
+          'w of 1': (('put', 'new'), {'w': 1}, [b'new', b'old']),
+          'any': (('put', 'new'), {'consistency': 'any'}, [b'new', b'old']),
+          'sloppy': (('put', 'new'), {'consistency': 'sloppy_quorum'}, [b'new', b'old'])}
+
+
+class Machine:
+    def __init__(self, cluster, stack):
+        self.image, self.place, self.stack = cluster.directory / 'image', cluster.directory / 'disk', stack
+        make = shutil.which('mkfs.ext4', path='/usr/sbin:/sbin')
+        if not make:
+            raise not_installed('needs e2fsprogs')
+        subprocess.run([make, '-q', self.image, '256M'], check=True, capture_output=True)
+        self.nodes = cluster.add_group('abc', segment_bytes='1 MiB', loops=1)
+        for node in self.nodes:
+            node.settings['data_dir'] = self.place / node.name
+        self.boot()
+
+    def boot(self):
+        self.stack.enter_context(mounted(self.place, '-o', 'loop,commit=300', str(self.image)))
+        self.faults = [Faults(node) for node in self.nodes]
+        wait_voting([node.start() for node in self.nodes])
+
+    def stall_syncs(self):
+        for faults in self.faults:
+            faults.sync_ms = STALL_MS
+
+    def cut_power(self):
+        for node in self.nodes:
+            node.kill()
+        root = os.open(self.place, os.O_RDONLY)
+        fcntl.ioctl(root, SHUT_DOWN, struct.pack('I', WITHOUT_FLUSH))
+        os.close(root)
+        self.stack.close()
+        self.boot()
+
+    def values(self, key):
+        return sorted(patiently(self.nodes[1].call, 'get', 'b', key, {'consistency': 'all'},
+                                despite='unavailable')['values'])
+
+
+@pytest.fixture
+def machine(cluster):
+    with contextlib.ExitStack() as stack:
+        yield Machine(cluster, stack)
+
+
+def write(node, kind, key, **more):
+    (method, *value), options, _ = WRITES[kind]
+    node.call(method, 'b', key, *value, {**options, **more})
+
+
+def put_old(node, keys):
+    for key in keys:
+        node.call('put', 'b', key, 'old', {'consistency': 'all', 'lww': True})
+
+
+def test_an_acknowledged_write_survives_and_only_an_unsynced_one_is_lost(machine):
+    node = machine.nodes[0]
+    put_old(node, [*WRITES, 'cache', *(f'late {kind}' for kind in WRITES)])
+    for kind in WRITES:
+        write(node, kind, kind)
+    machine.stall_syncs()
+    for kind in WRITES:
+        with pytest.raises(Refused, match='waits for the syncs'):
+            write(node, kind, f'late {kind}', **BRIEF)
+    write(node, 'overwrite', 'cache', dw=0)
+    machine.cut_power()
+    assert {kind: machine.values(kind) for kind in WRITES} == {kind: row[2] for kind, row in WRITES.items()}
+    assert machine.values('cache') == [b'old']  # So the cut does take back what is not synced.
+
+
+def test_a_get_shows_nothing_that_the_cut_takes_back(machine):
+    writer, reader, _ = machine.nodes
+    put_old(writer, ['overwrite', 'delete', 'untouched'])
+    machine.stall_syncs()
+    for kind in 'overwrite', 'delete':
+        write(writer, kind, kind, dw=0)
+        wait_until('the reader has it',
+                   lambda: reader.call('get', 'b', kind, {'r': 3})['values'] == WRITES[kind][2])
+        with pytest.raises(Refused, match='those that synced it: 0'):
+            reader.call('get', 'b', kind, BRIEF)
+    assert reader.call('get', 'b', 'untouched')['values'] == [b'old']
+    machine.cut_power()
+    assert machine.values('overwrite') == machine.values('delete') == [b'old']
