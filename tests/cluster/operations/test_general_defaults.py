@@ -9,15 +9,14 @@ from harness.cluster import located, shoal, shoald, wait_until
 from harness.reloading import differing, reload
 from harness.ways import ways_through
 
-SECTIONS = '[bucket expiring]\nttl_ms = 600000\n[bucket fast]\nw = 1\n'
+SECTIONS = '[bucket expiring]\nttl_ms = 600000\n[bucket fast]\nr = 1\nw = 1\n'
 
 
 def test_no_client_overwrites_after_a_read_that_missed_the_general_level(cluster, patient_clients):
     """With `w = 1` the write itself could succeed, and would leave the values that the read has missed."""
     node, *others = nodes = cluster.start('abc', loops=1)
     for each in nodes:
-        reload(each, SECTIONS, default_consistency='quorum')
-        each.drop_client()
+        reload(each, SECTIONS)
     keys = {bucket: located(node, bucket, map(str, range(100)), owners='a')
             for bucket in ('b', 'expiring', 'fast')}
     with ways_through(cluster, node) as ways:
@@ -31,23 +30,32 @@ def test_no_client_overwrites_after_a_read_that_missed_the_general_level(cluster
                 assert codes == {'b': 'unavailable', 'expiring': 'unavailable', 'fast': 'ok'}, (name, call)
 
 
-def test_clients_connect_again_when_a_bucket_gains_or_loses_the_general_level(cluster):
-    """They learn the level from hello."""
+def test_a_reload_of_a_level_closes_no_connection(cluster):
     node, = cluster.start('a')
-    for sections, settings, reconnects in (('', {'default_dw': 1}, False),
-                                           ('[bucket b]\nw = 1\n', {}, False),
-                                           ('[bucket b]\nw = 1\n', {'default_consistency': 'quorum'}, True),
-                                           ('[bucket b]\nttl_ms = 60000\n', {}, True),
-                                           ('', {}, False),
-                                           ('', {'default_consistency': 'none'}, True)):
-        with node.connect() as other:
-            other.call('ping')
+    with node.connect() as other:
+        other.call('ping')
+        for sections, settings in (('', {'default_dw': 0}),
+                                   ('[bucket b]\nw = 1\n', {}),
+                                   ('[bucket b]\nw = 1\n', {'default_consistency': 'quorum'}),
+                                   ('[bucket b]\nconsistency = sloppy_quorum\n', {}),
+                                   ('', {'default_consistency': 'sloppy_quorum'})):
             assert reload(node, sections, **settings)['applied']
-            node.drop_client()
-            if reconnects:
-                assert other.socket.recv(1) == b''
-            else:
-                other.call('ping')
+            other.call('ping')
+
+
+def test_hello_says_what_applies(cluster):
+    def told():
+        defaults = node.call('hello')['defaults']
+        return ({name: defaults['options'].get(name) for name in ('consistency', 'pr', 'pw', 'dw')},
+                defaults['buckets'])
+
+    node, = cluster.start('a')
+    reload(node, '[bucket three]\nw = 3\n[bucket carts]\nconsistency = sloppy_quorum\n')
+    assert told() == ({'consistency': 'local_quorum', 'pr': 'quorum', 'pw': 'quorum', 'dw': 1},
+                      {'three': {'consistency': 'local_quorum', 'w': 3},
+                       'carts': {'consistency': 'sloppy_quorum'}})
+    reload(node, '[bucket three]\nw = 3\n', default_consistency='sloppy_quorum', default_dw=0)
+    assert told() == ({'consistency': None, 'pr': 1, 'pw': 1, 'dw': 0}, {'three': {'w': 3}})
 
 
 @pytest.mark.parametrize('setting', [{'default_consistency': 'quorum'}, {'default_dw': 2}])
@@ -78,9 +86,11 @@ def test_the_tool_shows_the_defaults_that_each_bucket_has(cluster):
 
 @pytest.mark.parametrize('variable, value, accepted, words', [
     ('SHOAL_DEFAULT_CONSISTENCY', 'LOCAL_QUORUM', True, 'default_consistency = local_quorum'),
-    ('SHOAL_DEFAULT_CONSISTENCY', 'None', True, 'default_consistency = none'),
-    ('SHOAL_DEFAULT_CONSISTENCY', 'strong', False, 'none, any, one'),
-    ('SHOAL_DEFAULT_DW', '', True, 'default_dw = 0'),
+    ('SHOAL_DEFAULT_CONSISTENCY', 'None', True, 'default_consistency = sloppy_quorum'),
+    ('SHOAL_DEFAULT_CONSISTENCY', 'sloppy_quorum', True, 'default_consistency = sloppy_quorum'),
+    ('SHOAL_DEFAULT_CONSISTENCY', '', True, 'default_consistency = local_quorum'),
+    ('SHOAL_DEFAULT_CONSISTENCY', 'strong', False, 'any, one'),
+    ('SHOAL_DEFAULT_DW', '', True, 'default_dw = 1'),
     ('SHOAL_DEFAULT_DW', '4', True, 'default_dw = 4 has no effect: n_max is 3'),
     ('SHOAL_DEFAULT_DW', 'quorum', False, 'number')])
 def test_a_value_is_taken_or_its_mistake_is_named(cluster, variable, value, accepted, words):

@@ -25,7 +25,7 @@ LIVE = {'epoch_ms': 500, 'admin_host': ['a.example.net', 'b.example.net'], 'admi
         'hint_bytes_max': '1 MiB', 'log_level': 'error', 'slow_request': '1 ms', 'stop_timeout': '20 s',
         'compression': 'true', 'reorder_log': 'false', 'give_up_after': '2 h', 'seed': None,
         'group_keys_max': 5000, 'group_bytes_max': '64 MiB',
-        'default_consistency': 'quorum', 'default_dw': 1, 'accept': 'tls'}
+        'default_consistency': 'quorum', 'default_dw': 2, 'accept': 'tls'}
 
 
 def test_every_live_setting_applies_and_can_be_taken_back(cluster):

@@ -280,6 +280,126 @@ static void test_a_full_region_does_not_stop_a_get(void **state)
     assert_int_equal(copies_in(f, 1), 0);
 }
 
+/* --- syncs --- */
+
+static const struct node_bucket section = {.name = "b"};
+
+static void configure_safe(struct node_config *config)
+{
+    configure(config);
+    config->default_consistency = CONSISTENCY_LOCAL_QUORUM;
+    config->default_dw = 1;
+    config->buckets = &section;
+    config->bucket_count = 1;
+}
+
+static void stall_syncs(struct fixture *f, unsigned machines)
+{
+    for (unsigned i = 0; i < f->rig.count; i++)
+        f->rig.machines[i].syncs_stall = machines >> i & 1;
+    node_rig_release(&f->rig);
+}
+
+/* All owners have the key "old" synced, and then the key "k". The given machines have stalled their
+ * syncs in between. */
+static struct fixture *form_unsynced(void **state, unsigned regions, unsigned machines)
+{
+    struct fixture *f = form_regions(state, regions, 3, configure_safe);
+
+    f->rig.no_exchange = true;
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "old", text("v"), at(f, CONSISTENCY_ALL))),
+                        "");
+    stall_syncs(f, machines);
+    set_quorum(f, RPC_OPTION_DW, 0);
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), &f->options)), "");
+    return f;
+}
+
+static const char *get_now(struct fixture *f, unsigned machine, const char *key,
+                           enum consistency level)
+{
+    return code(f, node_rig_get(&f->rig, machine, key, at(f, level)));
+}
+
+static void test_a_get_waits_until_a_majority_has_synced_its_result(void **state)
+{
+    struct fixture *f = form_unsynced(state, 1, 07);
+    const uint32_t request = node_rig_get(&f->rig, 0, "k", NULL);
+
+    assert_string_equal(code(f, request), "no answer");
+    stall_syncs(f, 05);
+    assert_string_equal(code(f, request), "no answer");
+    stall_syncs(f, 04);
+    assert_int_equal(node_rig_values(&f->rig, request), 1);
+}
+
+static void test_a_get_that_times_out_names_the_syncs(void **state)
+{
+    struct fixture *f = form_unsynced(state, 1, 06);
+    const uint32_t request = get_at(f, 0, CONSISTENCY_NONE);
+
+    assert_string_equal(code(f, request), "timeout");
+    assert_true(says(f, request, "those that synced it: 1"));
+    assert_true(says(f, request, "reason\xa5syncs"));
+}
+
+static void test_one_stalled_disk_holds_no_get_up(void **state)
+{
+    struct fixture *f = form_unsynced(state, 1, 01);
+
+    /* The others must not wait for their later writes either. */
+    stall_syncs(f, 07);
+    (void)node_rig_put(&f->rig, 0, "later", text("v"), NULL);
+    for (unsigned machine = 0; machine < 3; machine++)
+        assert_string_equal(get_now(f, machine, "k", CONSISTENCY_NONE), "");
+}
+
+static void test_other_keys_and_weaker_gets_wait_for_no_sync(void **state)
+{
+    struct fixture *f = form_unsynced(state, 1, 07);
+    struct node_bucket *bucket = (struct node_bucket *)node_of(f, 0)->env.config.buckets;
+
+    memset(f->rig.frames, 0, sizeof(f->rig.frames));
+    assert_string_equal(get_now(f, 0, "old", CONSISTENCY_NONE), "");
+    assert_string_equal(get_now(f, 0, "absent", CONSISTENCY_NONE), "");
+    assert_string_equal(get_now(f, 0, "k", CONSISTENCY_ONE), "");
+    assert_string_equal(get_now(f, 0, "k", CONSISTENCY_SLOPPY_QUORUM), "");
+    node_of(f, 1)->env.config.default_dw = 0;
+    assert_string_equal(get_now(f, 1, "k", CONSISTENCY_NONE), "");
+    bucket->options = (struct rpc_options){.set = RPC_OPTION_DW};
+    assert_string_equal(get_now(f, 0, "k", CONSISTENCY_NONE), "");
+    assert_int_equal(f->rig.frames[MESSAGE_APPLY], 0);
+
+    bucket->options = (struct rpc_options){.set = RPC_OPTION_R, .r = 3};
+    assert_string_equal(get_now(f, 0, "k", CONSISTENCY_NONE), "no answer");
+}
+
+static void test_a_write_back_is_synced(void **state)
+{
+    struct fixture *f = form_regions(state, 1, 3, configure_safe);
+    uint32_t request;
+
+    f->rig.no_exchange = true;
+    put_alone(f, 0);
+    stall_syncs(f, 06);
+    request = node_rig_get(&f->rig, 0, "k", NULL);
+    assert_string_equal(code(f, request), "no answer");
+    stall_syncs(f, 0);
+    assert_int_equal(node_rig_values(&f->rig, request), 1);
+}
+
+static void test_a_wide_get_waits_for_the_syncs_of_other_regions(void **state)
+{
+    struct fixture *f = form_unsynced(state, 2, 070);
+    const uint32_t request = node_rig_get(&f->rig, 0, "k", at(f, CONSISTENCY_QUORUM));
+
+    assert_string_equal(get_now(f, 0, "k", CONSISTENCY_NONE), "");
+    assert_string_equal(get_now(f, 0, "old", CONSISTENCY_QUORUM), "");
+    assert_string_equal(code(f, request), "no answer");
+    stall_syncs(f, 0);
+    assert_int_equal(node_rig_values(&f->rig, request), 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -297,6 +417,12 @@ int main(void)
         TEST(test_a_wide_get_brings_its_result_to_the_regions_of_its_level),
         TEST(test_a_region_holds_a_result_only_if_most_of_its_owners_do),
         TEST(test_a_full_region_does_not_stop_a_get),
+        TEST(test_a_get_waits_until_a_majority_has_synced_its_result),
+        TEST(test_a_get_that_times_out_names_the_syncs),
+        TEST(test_one_stalled_disk_holds_no_get_up),
+        TEST(test_other_keys_and_weaker_gets_wait_for_no_sync),
+        TEST(test_a_write_back_is_synced),
+        TEST(test_a_wide_get_waits_for_the_syncs_of_other_regions),
     };
 
     if (hash_start() < 0)
