@@ -39,10 +39,18 @@ static inline bool write_back_applies(const struct request *request)
            !request->writes && request->reading.hint_for == 0;
 }
 
-/* Whether only synced copies count for this read or write-back. A relay does as its coordinator. */
+/* Whether only synced copies count for this read or write-back. A relay does as its coordinator.
+ *
+ * A library reads with `head` and `notfound_ok` before an overwrite, and shows the result to
+ * nobody. That read needs no sync, and waiting for one would defeat an overwrite's `dw: 0`. */
 static inline bool write_back_syncs(const struct request *request)
 {
-    return request->options.dw != 0 && (request->relayed || write_back_applies(request));
+    const struct rpc_options *options = &request->options;
+    const bool prepares_overwrite =
+        options->head && options->notfound_ok && options->set & RPC_OPTION_NOTFOUND_OK;
+
+    return options->dw != 0 &&
+           (request->relayed || (write_back_applies(request) && !prepares_overwrite));
 }
 
 /* Whether the replies to the request's read show that enough owners in this region have `merged`,
