@@ -22,7 +22,9 @@ pytestmark = pytest.mark.upgrade
 HELPERS = pathlib.Path(__file__).parent / 'interfaces'
 # Some changes are reported although they break no program, such as a raised limit or a wider type of a
 # parameter. Put a part of such a finding here, with the reason. Empty the list after a release.
-HARMLESS = []
+HARMLESS = [
+    'export type Consistency = Word<',  # It has gained `sloppy_quorum`, and only options have this type.
+]
 
 
 def code_of(headers):
