@@ -80,7 +80,7 @@ def test_the_tool_shows_the_defaults_that_each_bucket_has(cluster):
     told = json.loads(shown('--json'))
     assert told['defaults'] == general
     assert [row['settings'] for row in told['buckets']] == [general, {**general, 'ttl_ms': 600000},
-                                                            {'w': 1, 'dw': 1}]
+                                                            {**general, 'r': 1, 'w': 1, 'dw': 1}]
     assert 'Any other bucket  (dw = 2, consistency = quorum)' in shown()
 
 
