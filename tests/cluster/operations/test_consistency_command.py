@@ -94,6 +94,7 @@ def test_it_measures_and_leaves_nothing_behind(cluster):
     assert re.findall(r'^(\w+ with \w+) failed in', done.stdout, re.M) == ['one with all', 'all with one']
     assert re.search(r'^quorum +quorum .* none, as promised', done.stdout, re.M), done.stdout
     assert '99.9 % needs 1000 samples' in done.stdout and not re.search(r'\s0(\.0*)? %', done.stdout)
+    assert 'includes a sync' in done.stdout
     assert keys(node) == {b'mine'}
 
     with running(node):  # It is killed, so its keys must expire.
