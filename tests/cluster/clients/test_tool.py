@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from harness.cluster import obey_modes, shoal, wait_until
+from harness.cluster import located, obey_modes, shoal, wait_until
 
 pytestmark = pytest.mark.quick
 
@@ -77,13 +77,34 @@ def test_a_quorum_that_cannot_be_met_is_named(cluster):
         node.kill()
     wait_until('both are routed around', lambda: sum(
         member['routed_around'] for member in nodes[0].status()['members']) == 2)
-    assert 'w=2 cannot be met; nodes that can take it: 1' in tool(ERROR, 'put', 'b', 'k', 'v').stderr
-    tool(DONE, 'put', 'b', 'k', 'v', '--w', '1')
-    assert 'r=2 cannot be met; nodes that answered: 1' in tool(ERROR, 'get', 'b', 'k').stderr
+    for words in ('put', 'b', 'k', 'v'), ('put', 'b', 'k', 'v', '--w', '1'), ('get', 'b', 'k'):
+        assert '"local_quorum" needs 2 nodes, but only 1 answered' in tool(ERROR, *words).stderr
+    tool(DONE, 'put', 'b', 'k', 'v', '--consistency', 'one')
+    tool(DONE, 'put', 'b', 'k', 'v', '--w', '1', '--r', '1')
     tool(DONE, 'get', 'b', 'k', '--r', '1')
+    tool(DONE, 'set', 'add', 'b', 's', 'x', '--w', '1')
     for words in ('del', 'b', 'k'), ('set', 'remove', 'b', 's', 'x'):
         assert tool(ERROR, *words, '--w', '1').stderr.endswith('ask for less: --consistency one\n')
         tool(DONE, *words, '--w', '1', '--r', '1')
+
+
+def test_sloppy_quorum_serves_a_key_that_has_lost_its_majority(cluster):
+    first, second, *victims = cluster.start('abcd')
+    key = located(first, 'b', (f'k{number}' for number in range(1000)), owners='cd')
+    tool, level = Tool([first, second]), ('--consistency', 'sloppy_quorum')
+    for node in victims:
+        node.kill()
+    wait_until('both are routed around', lambda: all(
+        sum(member['routed_around'] for member in node.status()['members']) == 2 for node in (first, second)))
+    assert 'sloppy_quorum' in tool(ERROR, 'put', 'b', key, 'refused').stderr
+    acks = tool.json(DONE, 'put', 'b', key, 'old', *level)['acks']
+    assert (acks['owners'], acks['fallbacks'], acks['durable']) == (1, 1, 2)
+    tool(DONE, 'load', 'b', '-', '--format', 'jsonl', '--key', 'id', *level, stdin=f'{{"id":"{key}"}}\n')
+    read = shoal('get', 'b', key, variables={'SHOAL_NODES': tool.nodes,
+                                             'SHOAL_CLIENT_CONSISTENCY': 'sloppy_quorum'})
+    assert read.returncode == DONE and json.loads(read.stdout) == {'id': key}, read
+    tool(DONE, 'delete', 'b', key, *level)
+    tool(NOT_FOUND, 'get', 'b', key, '--notfound-ok', *level)
 
 
 def test_json_is_one_object_whatever_comes_of_it(cluster):
