@@ -304,12 +304,15 @@ static void run_phase(struct bench *bench, struct phase phase)
     bench->counting = false;
 }
 
-/* The rig's own settings suit small tests. The benchmark takes shoald's defaults. */
+/* The rig's own settings suit small tests. The benchmark takes shoald's defaults, except that it
+ * measures sloppy quorums without syncs, as speed.py does. */
 static void configure(struct node_config *config)
 {
     config->partitions = PARTITIONS;
     config->read_repair_chance = (uint32_t)setting_find("read_repair_chance")->by_default.number;
     config->store.segment_bytes = 0;
+    config->default_consistency = CONSISTENCY_NONE;
+    config->default_dw = 0;
 }
 
 static void form(struct bench *bench)

@@ -7,6 +7,7 @@ processes of tests/bench/floor.c, which exchange the same messages, sealed, and 
 read-modify-write in a log, and nothing else. One load generator for each (`shoal bench --runs`)
 makes them take turns, round by round, so that both see the same machine. All share its cores, the
 generators too.
+The nodes have the level `sloppy_quorum`, and sync only for a row with `dw`, as the floor does.
 
 The figure to trust is CPU us/op: user and system time of all threads of the three servers in the
 measured window, divided by the operations answered in it. Operations/s
@@ -258,7 +259,8 @@ def main():
                                   ['--no-route'])
         for name, program in ('before', arguments.before), ('shoal', cluster.SHOALD):
             if program:
-                nodes = start_nodes(shoal_cluster.add_group('abc'), cluster, program)
+                nodes = start_nodes(shoal_cluster.add_group('abc', **cluster.SLOPPY_UNSYNCED), cluster,
+                                    program)
                 systems[name] = System([node.pid for node in nodes], os.environ['SHOAL'],
                                        [node.client_port for node in nodes], [])
         redis = arguments.peers and Peer(start_valkey(shoal_cluster, None), arguments.keys, VALUE_SIZE)

@@ -27,7 +27,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[1:1] = [str(ROOT / 'tests/bench'), str(ROOT / 'tests/cluster')]
 from etcd_peer import start_etcd  # noqa: E402
 from generator import CLIENTS, KEY_SIZE, Generator  # noqa: E402
-from harness.cluster import SHOALD, Cluster, Node, Skipped, wait_voting  # noqa: E402
+from harness.cluster import SHOALD, SLOPPY_UNSYNCED, Cluster, Node, Skipped, wait_voting  # noqa: E402
 from manual_page import PAGE, publish  # noqa: E402
 from redis_peer import start_kvrocks, start_valkey, wait_replicated  # noqa: E402
 from report import Results, chart, ratios, summary, table  # noqa: E402
@@ -61,7 +61,7 @@ def servers_of_its_own() -> Iterator[Cluster]:
 
 
 def start_shoal(cluster: Cluster, program: str = SHOALD) -> list[Node]:
-    nodes: list[Node] = cluster.add_group('abc', segment_bytes=None, loops=1)
+    nodes: list[Node] = cluster.add_group('abc', segment_bytes=None, loops=1, **SLOPPY_UNSYNCED)
     for node in nodes:
         node.program = program
         node.start()

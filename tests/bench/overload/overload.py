@@ -37,7 +37,7 @@ from curves import LOADS, PUBLISHED, Case, Row, chart, misses, summary, table  #
 from harness import go_client  # noqa: E402
 from harness.admin import ask, give_admin_port, start_with_admin  # noqa: E402
 from harness.certificates import Authority  # noqa: E402
-from harness.cluster import SHOALD, Cluster, Node, environment, free_port  # noqa: E402
+from harness.cluster import SHOALD, SLOPPY_UNSYNCED, Cluster, Node, environment, free_port  # noqa: E402
 from harness.control_groups import processor_group  # noqa: E402
 from harness.redis_port import add_gateway  # noqa: E402
 from harness.regions import delaying, found  # noqa: E402
@@ -46,6 +46,7 @@ from manual_page import PAGE, publish  # noqa: E402
 LIBRARIES, GATEWAYS = ['libshoal', 'go', 'python', 'node'], ['http', 'redis']
 LIMITS = ['processor', 'links', 'tls']
 KINDS = ['plain', 'counters', 'registers']
+SETTINGS = {'loops': 1, **SLOPPY_UNSYNCED}
 # The callers must be able to offer ten times the capacity, so small writes get slower links.
 LINK_BYTES_PER_S = {'plain': 125_000, 'registers': 125_000, 'counters': 30_000, 'hot': 4_000_000}
 LINK_QUEUE_MS = 200
@@ -108,14 +109,14 @@ def start_shoal(case: Case, cluster: Cluster,
     """Returns the nodes, and the variables that a client needs."""
     if case.limit == 'links':
         wan = stack.enter_context(delaying(cluster, 0))
-        nodes = [give_admin_port(wan.add('default', name, site=name, loops=1)) for name in 'abc']
+        nodes = [give_admin_port(wan.add('default', name, site=name, **SETTINGS)) for name in 'abc']
         found([nodes])
         wan.limit(LINK_BYTES_PER_S[case.kind], LINK_QUEUE_MS)
         return nodes, {}
     if case.limit == 'processor':
-        return start_with_admin(cluster, loops=1), {}
+        return start_with_admin(cluster, **SETTINGS), {}
     authority = Authority(cluster.directory)
-    nodes = start_with_admin(cluster, loops=1, tls='optional', **authority.issue().settings)
+    nodes = start_with_admin(cluster, **SETTINGS, tls='optional', **authority.issue().settings)
     return nodes, {'SHOAL_CA_FILE': str(authority.file)}
 
 

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The messages and bytes of a get, a put, a scan and an idle second, in simulated clusters of several sizes.
 
-The nodes run in virtual time (tests/bench/many.py) with the default settings, so the counts do not depend on
-the speed of the machine."""
+The nodes run in virtual time (tests/bench/many.py), so the counts do not depend on the speed of the machine.
+They have the default settings, except that requests are at `sloppy_quorum`, and writes are not synced."""
 import argparse
 import contextlib
 import os
@@ -29,7 +29,8 @@ CAPTION = (f'Simulated, with one loop a node, three zones, three replicas and {K
 
 
 def measure(nodes: int) -> dict[str, Cost]:
-    with contextlib.closing(Many(os.environ['BUILD'] + '/tests/bench/bench_many', nodes)) as many:
+    program = os.environ['BUILD'] + '/tests/bench/bench_many'
+    with contextlib.closing(Many(program, nodes, default_consistency=0, default_dw=0)) as many:
         return dict(serve(many, Client(many)))
 
 

@@ -10,7 +10,7 @@ import statistics
 import pytest
 
 from harness.ailments import AILMENTS, COUNTED_S, WIDE_AILMENTS, WIDE_SIZE, compare, observe
-from harness.cluster import temporary_cluster
+from harness.cluster import SLOPPY_UNSYNCED, temporary_cluster
 from harness.mixed_load import CROWDS, RATE, WAYS
 
 # Two runs may differ by so much, as a share of the requests. A node that everybody waits for, or that gets
@@ -28,10 +28,12 @@ def check_outcomes(seen, allowed):
 
 
 @pytest.mark.ailments
-@pytest.mark.parametrize('name, size', [(name, size) for size in (3, 5) for name in AILMENTS
-                                        if (name, size) != ('heavy_loss', 3)])
-def test_an_ailing_node_is_no_worse_than_a_dead_one(cluster, name, size):
-    seen = observe(cluster, AILMENTS[name], size)
+@pytest.mark.parametrize('name, size, defaults', [
+    (name, size, defaults) for size, defaults in ((3, 'usual'), (5, 'usual'), (5, 'sloppy'))
+    for name in AILMENTS if (name, size) != ('heavy_loss', 3)])
+def test_an_ailing_node_is_no_worse_than_a_dead_one(cluster, name, size, defaults):
+    """Three nodes have no fallback, so only five also run with sloppy quorums."""
+    seen = observe(cluster, AILMENTS[name], size, SLOPPY_UNSYNCED if defaults == 'sloppy' else {})
     check_outcomes(seen, AILMENTS[name].worse)
     assert seen.bad_share() <= 0.01
     assert seen.troubled_share() <= NOISE
@@ -44,7 +46,7 @@ def test_heavy_loss_at_one_of_three_nodes_usually_does_no_harm():
     ailment, runs = AILMENTS['heavy_loss'], []
     for _ in range(9):
         with temporary_cluster() as cluster:
-            runs.append(observe(cluster, ailment, 3))
+            runs.append(observe(cluster, ailment, 3, {}))
         check_outcomes(runs[-1], f'{ailment.worse} overloaded')
     bad, troubled = [run.bad_share() for run in runs], [run.troubled_share() for run in runs]
     # With 0.13, about one run in eight exceeds each of the first two limits, but its median keeps them.

@@ -21,8 +21,8 @@ from typing import Any
 
 from harness import last_release, mixed_load
 from harness.admin import give_admin_port, metrics
-from harness.cluster import (Cluster, Node, Skipped, free_port, shoald, temporary_cluster, wait_until,
-                             wait_voting, wait_whole)
+from harness.cluster import (SLOPPY_UNSYNCED, Cluster, Node, Skipped, free_port, shoald, temporary_cluster,
+                             wait_until, wait_voting, wait_whole)
 from harness.control_groups import processor_group
 from harness.faults import Faults
 from harness.full_disks import disk, take_free_space
@@ -326,8 +326,8 @@ def total(series: dict[str, float], prefix: str) -> int:
                      if name.startswith(prefix) and 'method="ping"' not in name))
 
 
-def observe(cluster: Cluster, ailment: Ailment, size: int, program: pathlib.Path | None = None,
-            with_metrics: bool = False) -> Observation:
+def observe(cluster: Cluster, ailment: Ailment, size: int, settings: dict[str, Any],
+            program: pathlib.Path | None = None, with_metrics: bool = False) -> Observation:
     """What happens from GRACE_S after the ailment on. `program` replaces today's shoald. Only an ailment
     without steps, whose nodes still answer, can be observed with its metrics."""
     before, after = [], []
@@ -337,6 +337,7 @@ def observe(cluster: Cluster, ailment: Ailment, size: int, program: pathlib.Path
         stack.callback(ward.kill)  # They could not stop in order.
         for node in ward.nodes:
             node.program = program or node.program
+            node.settings.update(settings)
             node.start()
         wait_voting(ward.nodes)
         with mixed_load.running(cluster, ward.nodes) as load:
@@ -357,7 +358,8 @@ def observe(cluster: Cluster, ailment: Ailment, size: int, program: pathlib.Path
 
 def compare(ailment: Ailment, with_0_7: bool = True) -> dict[str, Observation]:
     """Observes a wide ailment with today's nodes, with those of 0.7, which did not go around unfit nodes,
-    and with the same nodes killed instead. The clients are always today's."""
+    and with the same nodes killed instead. The clients are always today's. Today's nodes get the quorums
+    and syncs that 0.7 has without any setting."""
     runs: dict[str, tuple[Ailment, pathlib.Path | None]] = {'today': (ailment, None)}
     if with_0_7:
         tree = last_release.built(os.environ['BUILD'], last_release.V0_7)
@@ -368,5 +370,6 @@ def compare(ailment: Ailment, with_0_7: bool = True) -> dict[str, Observation]:
     found = {}
     for name, (each, program) in runs.items():
         with temporary_cluster() as cluster:
-            found[name] = observe(cluster, each, WIDE_SIZE, program, with_metrics=True)
+            found[name] = observe(cluster, each, WIDE_SIZE, {} if program else SLOPPY_UNSYNCED, program,
+                                  with_metrics=True)
     return found

@@ -49,6 +49,8 @@ TOOL = SHOAL, '--timeout-ms', str(REQUEST_TIMEOUT_MS)
 # For one run of the tool. A backup obeys the pace of background work, which nearly stops while the
 # disk is slow, for example because other tests use it.
 TOOL_S = 4 * SLOW_S
+# The settings that were the defaults until 0.15. `none` is the name that 0.15 has for `sloppy_quorum`.
+SLOPPY_UNSYNCED = {'default_consistency': 'none', 'default_dw': 0}
 # Programs that run at the same time have ports of their own: single ones, and blocks. All are below
 # those that the system gives to connections that it makes.
 LANES = 24
