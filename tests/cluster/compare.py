@@ -8,6 +8,7 @@ calls, or makes a modest second client wait clearly longer. It needs root, for t
 
 BUILD names this tree's build, by default build/quick. It must have the target cluster_programs, as after
 `tests/run comparison`. A build of another tree needs shoald, shoal and libshoal.so.
+It must be of 0.14 or later, because each case gives both trees the same default level and `default_dw`.
 
 Real processes never run twice in the same way. So a case fails only if the newer version is clearly worse
 in the same count and span of three runs out of three. A case is skipped if the machine is too busy to

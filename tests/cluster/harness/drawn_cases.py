@@ -8,6 +8,7 @@ are slow because they wait for the network or for a disk."""
 import dataclasses
 import itertools
 import random
+from typing import Any
 
 LIBRARIES = 'libshoal', 'Python', 'Node.js', 'Go'
 WAYS = *LIBRARIES, 'HTTP', 'Redis'
@@ -45,6 +46,8 @@ class World:
     round_trip_ms: int  # between regions, or between the nodes if there is only one
     client_round_trip_ms: int
     sync_ms: int
+    default_consistency: str = 'local_quorum'  # Both versions get these two, whatever their defaults are.
+    default_dw: int = 1
     write_ms: int = 0
     has_full_disk: bool = False  # on one node, from before the first call that counts
 
@@ -53,7 +56,8 @@ class World:
         writes = f'disk writes of {self.write_ms} ms, ' if self.write_ms else ''
         full = ', one disk is full' if self.has_full_disk else ''
         return (f'{places} {self.round_trip_ms} ms apart, loops = {self.loops}, syncs of {self.sync_ms} ms, '
-                f'{writes}clients {self.client_round_trip_ms} ms away{full}')
+                f'{writes}clients {self.client_round_trip_ms} ms away{full}, '
+                f'default_consistency = {self.default_consistency}, default_dw = {self.default_dw}')
 
 
 @dataclasses.dataclass(frozen=True)
@@ -61,14 +65,15 @@ class Stream:
     """Calls of one kind, in a bucket of their own."""
     call: str
     level: str
-    dw: int
+    dw: int  # 0: the world's default
     size: int
     keys: int  # 0: each call has a new key
     per_s: float
 
     def __str__(self) -> str:
         keys = {0: 'new keys', 1: 'one key'}.get(self.keys, f'{self.keys} keys')
-        return f'{self.per_s:g}/s {self.call} ({keys}, {self.size} B, level {self.level}, dw {self.dw})'
+        dw = self.dw or 'default'
+        return f'{self.per_s:g}/s {self.call} ({keys}, {self.size} B, level {self.level}, dw {dw})'
 
     def draw_key(self, chance: random.Random, number: int) -> str:
         return f'k{chance.randrange(self.keys) if self.keys else number}'
@@ -169,12 +174,18 @@ class Case:
         return sorted(calls, key=lambda call: call.due_s)
 
 
+def draw_defaults(chance: random.Random) -> dict[str, Any]:
+    """`none` is the name that all versions have for `sloppy_quorum`."""
+    return {'default_consistency': chance.choice(['local_quorum', 'local_quorum', 'none']),
+            'default_dw': chance.choice([1, 1, 0])}
+
+
 def draw_world(chance: random.Random) -> World:
     regions, nodes = chance.choice([(1, 3)] * 5 + [(1, 5), (2, 3)])
     return World(regions, nodes, loops=chance.choice([1, 1, 1, 2]),
                  round_trip_ms=chance.choice([0, 2, 10, 40, 100, 200]),
                  client_round_trip_ms=chance.choice([0, 0, 0, 0, 20, 100]),
-                 sync_ms=chance.choice([0, 5, 20, 50, 100, 150]))
+                 sync_ms=chance.choice([0, 5, 20, 50, 100, 150]), **draw_defaults(chance))
 
 
 def draw_stream(chance: random.Random, way: str, per_s: float, calls: tuple[str, ...] = CALLS) -> Stream:
@@ -192,7 +203,8 @@ def wait_ms(way: str, world: World, stream: Stream) -> int:
     """The least that a call takes. One that reads first, or just misses a sync, takes up to twice as long."""
     is_register = way == 'Redis' or stream.call in REGISTER_CALLS
     crosses = stream.level == 'all' or (world.regions == 1 and (stream.level != 'one' or stream.dw > 0))
-    syncs = stream.dw > 0 or (is_register and 'get' not in stream.call)
+    syncs = 'get' not in stream.call and stream.call != 'scan' and \
+        (is_register or stream.dw > 0 or world.default_dw > 0)
     disk_ms = world.sync_ms * syncs + world.write_ms * (syncs or stream.call in PLAIN_WRITES)
     return world.client_round_trip_ms + world.round_trip_ms * (crosses or is_register) + disk_ms
 
@@ -236,7 +248,8 @@ def draw_light(seed: int, way: str) -> Case:
 def draw_heavy(seed: int, way: str) -> Case:
     """A patient application that keeps slow disks busy: with an import, or with large durable writes."""
     chance = random.Random(f'heavy {seed}')
-    world = World(1, 3, loops=1, round_trip_ms=chance.choice([0, 2, 10]), client_round_trip_ms=0, sync_ms=5)
+    world = World(1, 3, loops=1, round_trip_ms=chance.choice([0, 2, 10]), client_round_trip_ms=0, sync_ms=5,
+                  **draw_defaults(chance))
     if way != 'Redis' and chance.random() < 0.5:
         world = dataclasses.replace(world, write_ms=chance.choice([60, 80]))
         stream = Stream('import', 'default', 0, chance.choice([10, 200]), 0, IMPORT_PER_S)

@@ -62,7 +62,9 @@ class Side:
         segment_bytes = '64 MiB' if self.case.is_heavy else '1 MiB'
         return self.cluster.add(name, region=region, listen_node=address, advertise_node=address, **SETTINGS,
                                 listen_client=f'0.0.0.0:{port}', advertise_client=f'{host}:{port}',
-                                loops=self.case.world.loops, segment_bytes=segment_bytes)
+                                loops=self.case.world.loops, segment_bytes=segment_bytes,
+                                default_consistency=self.case.world.default_consistency,
+                                default_dw=self.case.world.default_dw)
 
     def _start_gateway(self, addresses: list[str]) -> str:
         """Returns its ports, as the caller takes them."""
