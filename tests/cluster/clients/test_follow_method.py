@@ -169,7 +169,7 @@ def test_a_stop_that_a_slow_disk_cuts_short_counts_as_a_crash(cluster):
     node.call('put', 'b', 'k', 'v')
     assert set(follower.changes(node)) == {'k'}
     faults.sync_ms = 8000
-    node.call('put', 'b', 'unsynced', 'v')
+    node.call('put', 'b', 'unsynced', 'v', {'dw': 0})
     node.process.terminate()
     wait_until('the stop is cut short', lambda: 'stopped clean=no' in node.log())
     faults.sync_ms = 0

@@ -106,7 +106,7 @@ def test_a_context_is_good_for_its_own_key_only(cluster):
 
 @without_repeats()
 def test_quorums_count_owners_and_say_what_they_lack(cluster):
-    nodes = cluster.start('abcde')
+    nodes = cluster.start('abcde', default_consistency='sloppy_quorum')
     front = nodes[0]
     key = located(front, BUCKET, KEYS, ['c', 'd'], ['a'])
     missing = located(front, BUCKET, KEYS[::-1], ['c', 'd'], ['a'])

@@ -285,7 +285,7 @@ def test_no_request_of_the_example_fails_while_each_node_stops_in_turn(composed)
 
 
 def test_two_that_are_killed_and_come_back_at_other_addresses_lose_nothing(composed):
-    composed.start_writers()
+    composed.start_writers(sloppy=True)
     composed.wait_acks('the writers write')
     before = {victim: composed.address_of(victim) for victim in composed.ids_of(VICTIMS)}
     run('docker', 'kill', *before)

@@ -80,7 +80,8 @@ def wait_rounds(writers, but=None):
 
 
 def test_eight_writers_count_and_fill_carts(cluster):
-    nodes = cluster.add_group('abcd', io_uring=False, epoch_ms=100, purge_delay='1 s')
+    nodes = cluster.add_group('abcd', io_uring=False, epoch_ms=100, purge_delay='1 s',
+                              default_consistency='sloppy_quorum')
     faults = {node: Faults(node) for node in nodes}
     for node in nodes:
         node.start()

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A zone loses its links to the other zones, while the clients still reach all nodes. Its two nodes can make
-a quorum of an owner and a fallback. Every client must leave them at once, and not only when their status
-says `cut_off`."""
+"""A zone loses its links to the other zones, while the clients still reach all nodes. At `sloppy_quorum`, its
+two nodes can make a quorum of an owner and a fallback. Every client must leave them at once, and not only
+when their status says `cut_off`."""
 import concurrent.futures
 import itertools
 
@@ -13,7 +13,7 @@ from harness.ways import ways_through
 
 WAYS = 'Python', 'Node.js', 'Go', 'C', 'HTTP'
 KEYS = 12
-SETTINGS = {'partitions': 16, 'segment_bytes': '1 MiB'}
+SETTINGS = {'partitions': 16, 'segment_bytes': '1 MiB', 'default_consistency': 'sloppy_quorum'}
 
 
 def add_zones(wan, region, loops):

@@ -109,7 +109,7 @@ def test_reads_go_on_while_a_disk_blocks(cluster):
             at = time.monotonic()
             check_reads([nodes[1]], {'r': 1})
             slowest = max(slowest, time.monotonic() - at)
-        assert not put_all(nodes[0], {'w': 'all'})  # written is enough
+        assert not put_all(nodes[0], {'w': 'all', 'dw': 0})  # written is enough
         served = time.monotonic() - begun
         assert client.receive()[0] == synced
     waited = time.monotonic() - begun

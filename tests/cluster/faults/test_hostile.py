@@ -230,7 +230,7 @@ def flood(node, request, bytes_max):
 
 @pytest.mark.nightly
 def test_who_does_not_read_is_not_read_from(cluster):
-    nodes = cluster.start('abcde', unsynced_bytes_max='32 MiB')
+    nodes = cluster.start('abcde', unsynced_bytes_max='32 MiB', default_dw=0)
     keys = [f'big{i}' for i in range(20)]
     for key in keys:
         nodes[0].call('put', BUCKET, key, b'v' * MIB)

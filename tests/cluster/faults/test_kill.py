@@ -12,7 +12,7 @@ import pytest
 from harness.cluster import QUICK, wait_delivered, wait_until, wait_whole
 from harness.writers import TIMEOUT_MS, WRITERS, Writer, check_present
 
-pytestmark = pytest.mark.quick
+pytestmark = [pytest.mark.quick, pytest.mark.parametrize('sloppy', [False, True], ids=['default', 'sloppy'])]
 
 ROUNDS = 4 if QUICK else 8
 ACKS_PER_ROUND = 250
@@ -57,10 +57,10 @@ def serving(nodes):
     return sum(node.running() for node in nodes) >= 3
 
 
-def check_writers(cluster, disturb):
+def check_writers(cluster, disturb, sloppy):
     """Returns the seconds that the slowest request took."""
     nodes = cluster.start('vwxyz', zones='abcab', segment_bytes='1 MiB')
-    writers = [Writer(nodes, number) for number in range(WRITERS)]
+    writers = [Writer(nodes, number, sloppy) for number in range(WRITERS)]
     for writer in writers:
         writer.start()
     try:
@@ -85,19 +85,19 @@ def check_writers(cluster, disturb):
     return slowest
 
 
-def test_killing_any_node_at_any_moment_loses_nothing_acknowledged(cluster):
-    check_writers(cluster, pass_rounds)
+def test_killing_any_node_at_any_moment_loses_nothing_acknowledged(cluster, sloppy):
+    check_writers(cluster, pass_rounds, sloppy)
 
 
 @pytest.mark.slow
-def test_restarting_each_node_in_turn_loses_nothing_acknowledged(cluster):
-    check_writers(cluster, restart_each)
+def test_restarting_each_node_in_turn_loses_nothing_acknowledged(cluster, sloppy):
+    check_writers(cluster, restart_each, sloppy)
 
 
 @pytest.mark.slow
 @pytest.mark.timed
-def test_requests_end_in_time_while_nodes_are_restarted_and_killed(cluster):
+def test_requests_end_in_time_while_nodes_are_restarted_and_killed(cluster, sloppy):
     def disturb(nodes, writers):
         restart_each(nodes, writers, victims=2)
         pass_rounds(nodes, writers, rounds=3)
-    assert check_writers(cluster, disturb) <= TIMEOUT_MS / 1000 + GRACE_S
+    assert check_writers(cluster, disturb, sloppy) <= TIMEOUT_MS / 1000 + GRACE_S

@@ -12,8 +12,8 @@ BUCKET = 'sick'
 KEYS = [f'key{i}' for i in range(30)]
 
 
-def with_faults(cluster, names):
-    nodes = cluster.add_group(names, segment_bytes='1 MiB')
+def with_faults(cluster, names, **settings):
+    nodes = cluster.add_group(names, segment_bytes='1 MiB', **settings)
     faults = Faults(nodes[0])
     wait_whole([node.start() for node in nodes])
     return nodes, faults
@@ -85,7 +85,7 @@ def test_a_late_answer_costs_the_connection_only_if_the_disk_hangs(cluster):
         client.send('get', BUCKET, 'other', {'timeout_ms': 20})
         return client.receive(), client.receive()
 
-    [a], faults = with_faults(cluster, 'a')
+    [a], faults = with_faults(cluster, 'a', default_dw=0)
     faults.write_ms = 120
     a.call('put', BUCKET, 'k', b'v')  # after a slow write, a helper thread does the next ones
     with a.connect() as client:
@@ -114,7 +114,7 @@ def test_a_node_writes_again_when_write_errors_end(cluster):
 
 def test_the_only_node_keeps_what_it_acknowledged_while_syncs_failed(cluster):
     """The writes are slow too, so the sync fails while the helper thread has some of them."""
-    [a], faults = with_faults(cluster, 'a')
+    [a], faults = with_faults(cluster, 'a', default_dw=0)
     faults.write_ms = 120
     keys = put_until('it is slow', a, lambda: 'disk-slow' in a.log())
     faults.syncs_fail = 1000

@@ -45,7 +45,7 @@ def member(node, name):
 
 
 def test_a_wiped_node_catches_up_once_all_other_owners_answer(cluster):
-    nodes = cluster.start('abcde')
+    nodes = cluster.start('abcde', default_consistency='sloppy_quorum')  # Some keys will lack two owners.
     wiped, away, running = nodes[1], nodes[4], nodes[:4]
     write_all(nodes[0], b'first')
     wait_delivered(nodes)

@@ -148,10 +148,10 @@ class Composed:
 
     # --- writers on the host ---
 
-    def start_writers(self):
+    def start_writers(self, sloppy=False):
         first = len(self.writers)
         for number in range(first, first + WRITERS):
-            writer = Writer(self.nodes, number)
+            writer = Writer(self.nodes, number, sloppy)
             self.writers.append(writer)
             writer.start()
 

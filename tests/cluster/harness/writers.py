@@ -12,13 +12,17 @@ TIMEOUT_MS = 2000
 RETRIES = 2
 BUCKET = 'kill'
 PADDING = 150 * '.'  # so that small segments fill up, and are compacted
-WRITE = {'w': 2, 'timeout_ms': TIMEOUT_MS}
 HONEST = {'unavailable', 'timeout', 'unknown', 'not_ready', 'overloaded', 'incomplete'}
 
 
 class Writer(threading.Thread):
-    def __init__(self, nodes, number):
+    """It names no level, unless it is `sloppy`. Then fallbacks count, and most writes wait for no sync."""
+
+    def __init__(self, nodes, number, sloppy=False):
         super().__init__(daemon=True)
+        self.sloppy = sloppy
+        self.read = {'timeout_ms': TIMEOUT_MS, **({'consistency': 'sloppy_quorum'} if sloppy else {})}
+        self.write = {**self.read, **({'dw': 0} if sloppy else {})}
         self.nodes, self.number = nodes, number
         self.random = random.Random(number)
         self.client = None
@@ -64,13 +68,14 @@ class Writer(threading.Thread):
         answer = self.call('put', BUCKET, key, value, options)
         if answer:
             acks = answer['acks']
-            assert acks['owners'] + acks['fallbacks'] >= 2 and acks['owners'] >= 1, answer
-            assert acks['durable'] >= options.get('dw', 0), answer
+            assert acks['owners'] + acks['fallbacks'] >= 2, answer
+            assert acks['owners'] >= (1 if self.sloppy else 2), answer
+            assert acks['durable'] >= options.get('dw', 2), answer
         return answer
 
     def write_own(self):
         key, value = f'{self.number}-{self.count}', f'{self.number}.{self.count}{PADDING}'.encode()
-        options = {**WRITE, 'request_id': random.randbytes(16)}
+        options = {**self.write, 'request_id': random.randbytes(16)}
         answer = self.put(key, value, options)
         for _ in range(RETRIES):
             answer = answer or self.put(key, value, {**options, 'retry': True})
@@ -79,17 +84,17 @@ class Writer(threading.Thread):
         self.acked[key] = value
         if answer['context'] and self.random.random() < 0.2:
             del self.acked[key]  # from here on until it is acknowledged, it may be there or not
-            if self.call('delete', BUCKET, key, {**WRITE, 'context': answer['context']}):
+            if self.call('delete', BUCKET, key, {**self.write, 'context': answer['context']}):
                 self.acked[key] = None
 
     def add_element(self):
         key = f'shared-{self.random.randrange(SHARED_KEYS)}'
         element = f'{self.number}.{self.count}{PADDING}'
-        seen = self.call('get', BUCKET, key, {'notfound_ok': True, 'timeout_ms': TIMEOUT_MS})
+        seen = self.call('get', BUCKET, key, {**self.read, 'notfound_ok': True})
         if seen is None:
             return
         merged = {element.encode()}.union(*(value.split() for value in seen['values']))
-        options = {**WRITE, 'context': seen['context']}
+        options = {**self.write, 'context': seen['context']}
         if self.put(key, b' '.join(sorted(merged)), options):
             self.elements.setdefault(key, set()).add(element.encode())
 

@@ -153,7 +153,7 @@ def test_values_that_lost_by_their_timestamps_are_erased(cluster):
     command(first, f'map set b map field {SECRET.decode()} --w 1 --pw 0')
     first.stop()
     second.start()
-    put = 'put b replaced public --lww --w 1 --pw 0'.split()
+    put = 'put b replaced public --lww --consistency any'.split()
     wait_until('it serves alone', lambda: shoal(*put, '--node', second.address).returncode == 0)
     for key in 'deleted', 'sibling':
         second.call('delete', 'b', key, {'lww': True, **alone})
@@ -183,7 +183,7 @@ def test_a_late_attempt_of_a_replaced_put_is_reported_and_never_wins(cluster):
     first.stop()
     second.start()
     wait_until('it serves alone', lambda: shoal(
-        *'put b other public --w 1 --pw 0 --node'.split(), second.address).returncode == 0)
+        *'put b other public --consistency any --node'.split(), second.address).returncode == 0)
     second.call('put', 'b', 'k', SECRET, attempt)
     first.start()
     wait_whole(nodes)

@@ -153,7 +153,8 @@ def test_defaults_of_a_bucket_hold_and_are_told(cluster):
     node.write_config = lambda: path
     node.start()
     wait_until('it serves', node.serves)
-    assert node.call('hello')['defaults']['buckets'] == {'cache': {'lww': True, 'ttl_ms': 60000}}
+    assert node.call('hello')['defaults']['buckets'] == {
+        'cache': {'lww': True, 'ttl_ms': 60000, 'consistency': 'local_quorum'}}
     node.call('put', 'cache', 'k', b'1')
     assert node.call('put', 'cache', 'k', b'2')['siblings'] == 1
     node.call('put', 'other', 'k', b'1')

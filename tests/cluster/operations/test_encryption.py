@@ -72,8 +72,7 @@ class Load(threading.Thread):
                 got = client.call('get', BUCKET, key, {'r': 2})
                 # A forwarded put that loses its link may be stored twice, and then returns no context.
                 context = put['context'] or got['context']
-                # While links are replaced, a fallback may take the put, and then a get can miss it.
-                if got['values'] != [value] and not put['acks']['fallbacks']:
+                if got['values'] != [value]:
                     self.faults.append((key, value, got['values']))
             except (Refused, OSError) as error:
                 self.faults.append((key, value, repr(error)))

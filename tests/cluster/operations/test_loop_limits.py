@@ -129,7 +129,7 @@ def test_one_loop_keeps_a_sorted_index_beyond_its_equal_share_across_a_restart(c
 
 
 def test_one_loop_may_take_the_room_for_hints_of_all_but_no_more(cluster):
-    *nodes, absent = start(cluster, 3, n_max=2, hint_bytes_max='1 MiB')
+    *nodes, absent = start(cluster, 3, n_max=2, hint_bytes_max='1 MiB', default_consistency='sloppy_quorum')
     absent.stop()
 
     def fill(loop):

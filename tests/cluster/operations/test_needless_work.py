@@ -3,6 +3,8 @@
 import concurrent.futures
 import time
 
+import pytest
+
 from harness.admin import metrics, start_with_admin
 from harness.cluster import REQUEST_TIMEOUT_MS, Refused, wait_until, wait_whole
 
@@ -45,7 +47,8 @@ def write_all_kinds(node, bucket):
     return [answer for answer in answers if isinstance(answer, Refused) or 'error' in answer]
 
 
-def test_six_healthy_nodes_make_no_hints(cluster):
+@pytest.mark.parametrize('level', ['local_quorum', 'sloppy_quorum'])
+def test_six_healthy_nodes_make_no_hints(cluster, level):
     def count_needless():
         return sum(found[name] for found in map(metrics, nodes) for name in NEEDLESS)
 
@@ -63,7 +66,7 @@ def test_six_healthy_nodes_make_no_hints(cluster):
             judged.append((needless, errors))
         return len(judged) == ROUNDS
 
-    nodes, judged = start_with_admin(cluster, 'abcdef'), []
+    nodes, judged = start_with_admin(cluster, 'abcdef', default_consistency=level), []
     with concurrent.futures.ThreadPoolExecutor(len(nodes)) as pool:
         wait_until(f'{ROUNDS} rounds had no outage', has_enough_rounds, seconds=120)
     assert judged == [(0, [])] * ROUNDS

@@ -108,7 +108,8 @@ def test_a_node_returns_only_when_its_disk_has_room(cluster):
 @pytest.mark.nightly
 def test_reclaiming_long_keys_on_slow_disks_leaves_room_for_the_compaction(cluster):
     with contextlib.ExitStack() as stack:
-        *nodes, lost = cluster.add_group('abc', **SETTINGS, **PURGING)
+        # Only unsynced writes can outrun the disk.
+        *nodes, lost = cluster.add_group('abc', default_dw=0, **SETTINGS, **PURGING)
         faults = [Faults(node) for node in nodes]
         for node in nodes:
             node.settings['data_dir'] = disk(stack, cluster, node.name, 24)
