@@ -247,14 +247,13 @@ static void check_last_write(struct checker *checker, const struct op *read)
         (double)write->begin_us / 1e6);
 }
 
-/* The read before a delete succeeds without a quorum if no owner has a readable copy. Its context
- * then covers only the dot that stands for the damaged record. */
-static bool prepares_delete_of_lost_key(const struct checker *checker, const struct op *op)
+/* The read before a delete or an overwrite succeeds without a quorum if no owner has a readable
+ * copy. Its context then covers only the dot that stands for the damaged record. */
+static bool prepares_write_of_lost_key(const struct checker *checker, const struct op *op)
 {
     const struct version_vector *clock = &op->covers.clock;
 
-    return checker->any_lost && op->head && !op->notfound_ok && clock->count == 1 &&
-           clock->at[0].actor.run == 0;
+    return checker->any_lost && op->head && clock->count == 1 && clock->at[0].actor.run == 0;
 }
 
 bool checker_discount_outsiders(const struct checker *checker, struct op *read)
@@ -282,7 +281,7 @@ static void check_read(struct checker *checker, struct op *op)
 {
     unsigned counted = (unsigned)MAX(op->owners, 0) + (unsigned)MAX(op->fallbacks, 0);
 
-    if (excused(EXCUSE_DAMAGED_LAST_COPY, prepares_delete_of_lost_key(checker, op)))
+    if (excused(EXCUSE_DAMAGED_LAST_COPY, prepares_write_of_lost_key(checker, op)))
         return;
     if (counted < op->needed || op->owners < (int)op->needed_owners ||
         (checker->sites.count == 0 && op->owners > (int)checker->n_max) ||

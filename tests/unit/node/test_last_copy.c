@@ -6,7 +6,7 @@
 #include "tests/unit/support/node_fixture.h"
 
 enum harm { HARM_VALUE, HARM_NAME_BYTE, HARM_NAME, HARMS };
-enum ending { END_PUT, END_LWW, END_DELETE, END_DELETE_AS_LIBRARY, ENDINGS };
+enum ending { END_PUT, END_LWW, END_DELETE, END_DELETE_AS_LIBRARY, END_PUT_AS_LIBRARY, ENDINGS };
 
 static const char key[] = "the key of the test";
 
@@ -74,6 +74,11 @@ static int64_t unreadable(struct fixture *f, unsigned machine)
     return node_rig_number(&f->rig, node_rig_status(&f->rig, machine), "unreadable_keys", NULL);
 }
 
+static bool is_put(enum ending ending)
+{
+    return ending == END_PUT || ending == END_PUT_AS_LIBRARY;
+}
+
 static uint32_t write_anew(struct fixture *f, enum ending ending, unsigned machine)
 {
     struct rpc_options head;
@@ -83,24 +88,25 @@ static uint32_t write_anew(struct fixture *f, enum ending ending, unsigned machi
         f->options.set |= RPC_OPTION_LWW;
         f->options.lww = true;
     }
-    if (ending == END_DELETE_AS_LIBRARY) {
+    if (ending == END_DELETE_AS_LIBRARY || ending == END_PUT_AS_LIBRARY) {
         rpc_options_default(&head);
         head.set = RPC_OPTION_HEAD | RPC_OPTION_NOTFOUND_OK;
         head.head = true;
+        head.notfound_ok = is_put(ending);
         read = node_rig_get(&f->rig, machine, key, &head);
         assert_int_equal(node_rig_number(&f->rig, read, "siblings", NULL), 1);
         f->options.set |= RPC_OPTION_CONTEXT;
         f->options.context = node_rig_context(&f->rig, read);
     }
-    return ending == END_PUT ? node_rig_put(&f->rig, machine, key, text("anew"), &f->options)
-                             : node_rig_delete(&f->rig, machine, key, &f->options);
+    return is_put(ending) ? node_rig_put(&f->rig, machine, key, text("anew"), &f->options)
+                          : node_rig_delete(&f->rig, machine, key, &f->options);
 }
 
 static void check_ended(struct fixture *f, enum ending ending)
 {
     for (unsigned i = 0; i < f->rig.count; i++) {
         assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, i, key, NULL)),
-                         ending == END_PUT);
+                         is_put(ending));
         assert_int_equal(unreadable(f, i), 0);
         assert_false(status_names_key(f, i));
     }
