@@ -117,10 +117,12 @@ def test_one_node_with_tokens(cluster):
 @pytest.mark.timed
 def test_its_figures_match_a_known_delay(cluster):
     """The owners a and b are together, and c is far away. So of the six ways to write through one and read
-    through another, a read at `one` misses a write at `quorum` in two: from a or b to c."""
+    through another, a read at `one` misses a write at `quorum` in two: from a or b to c. The
+    nodes do not sync, because a slow disk would give the write time to reach c."""
     delay_ms = 100
     with delaying(cluster, delay_ms) as wan:
-        nodes = [wan.add('default', name, site='far' if name == 'c' else 'near') for name in 'abc']
+        nodes = [wan.add('default', name, site='far' if name == 'c' else 'near', default_dw=0)
+                 for name in 'abc']
         found([nodes])
         pairs = measure(nodes[0], '--seconds', 3, '--rate', 600)['pairs']
     one_one, _, quorum_one, quorum_quorum, _, all_one = pairs
