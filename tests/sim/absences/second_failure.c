@@ -81,8 +81,8 @@ static unsigned working(const struct sim_cluster *cluster)
     return machines & cluster->driver.members;
 }
 
-/* Whether an owner in each layout works, and enough nodes of the preference list for the default
- * `w`. Some runs leave the fallbacks next to no room for hints, so only owners count there. */
+/* Whether an owner in each layout works, and enough nodes of the preference list for a sloppy
+ * quorum. Some runs leave the fallbacks next to no room for hints, so only owners count there. */
 static bool put_must_succeed(const struct sim_cluster *cluster, unsigned node, unsigned key)
 {
     const struct cluster *view = &cluster->driver.machines[node].parts[MACHINE_LOOP].node->cluster;
@@ -118,6 +118,8 @@ static bool check_puts(struct sim_cluster *cluster)
         rpc_options_default(&order.request.options);
         order.request.options.lww = ledger_class(key) == KEY_LWW;
         order.request.options.set = RPC_OPTION_LWW | RPC_OPTION_REQUEST_ID;
+        if (cluster->checker.default_level != CONSISTENCY_NONE)
+            levels_name(&order.request.options, CONSISTENCY_SLOPPY_QUORUM);
         op = cluster_call(cluster, &order);
         if (!op)
             return false;
@@ -125,7 +127,7 @@ static bool check_puts(struct sim_cluster *cluster)
         if (op->state != OP_DONE && strcmp(op->code, "too_many_siblings") != 0 &&
             strcmp(op->code, "too_large") != 0) {
             checker_broken(&cluster->checker, 23, (int)key,
-                           "a default put at node %u fails with \"%s\", although the nodes %x work",
+                           "a sloppy put at node %u fails with \"%s\", although the nodes %x work",
                            order.node, op->code, working(cluster));
             return false;
         }

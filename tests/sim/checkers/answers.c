@@ -200,6 +200,12 @@ static void check_acks(struct checker *checker, const struct op *op)
                        op->needed_durable);
         return;
     }
+    if (op->syncs && !of_nothing && (unsigned)op->durable < all) {
+        checker_broken(checker, 7, (int)op->key,
+                       "a write with dw=%u counts %u copies, of which only %d are synced",
+                       op->needed_durable, all, op->durable);
+        return;
+    }
     if (op->kind == OP_PUT &&
         !excused(EXCUSE_LEFT_OUT,
                  op->left_out && checker->ledger.values[op->value].mint_count == 0))

@@ -141,6 +141,8 @@ static void lose_writes(struct checker *checker, const struct loss *loss)
             op->kind == OP_DELETE || (op->kind == OP_PUT && !(value->written & bit) &&
                                       ledger_may_be_gone(&checker->ledger, op->value));
 
+        if (op->syncs && !loss->wiped)
+            continue; /* A power loss takes none of the copies that it counts. */
         /* Only the key's owners keep the result of a get. */
         if (!(loss->keys >> op->key & 1) ||
             (op->kind == OP_GET && !(checker_ever_owners(checker, op->key) & bit)))

@@ -41,9 +41,7 @@ void checker_layout_has(struct checker *checker, unsigned copies)
             if (op->state != OP_OPEN)
                 continue;
             op->needed -= op->needed > 1;
-            op->needed_owners = MIN(op->needed_owners, copies);
-            if (op->level != CONSISTENCY_NONE)
-                op->needed_owners = MIN(op->needed_owners, levels_owners(op->level, copies));
+            op->needed_owners = MIN(op->needed_owners, levels_count(op->asked_owners, copies));
             op->needed_durable = MIN(op->needed_durable, copies);
         }
     }

@@ -28,8 +28,8 @@ void follower_broken(struct sim_cluster *cluster, const struct sim_follower *fol
 static bool may_lose_copies(const struct sim_cluster *cluster)
 {
     return cluster->absences.enabled ||
-           cluster->faults.enabled & (FAULT_POWER | FAULT_BAD_DISK | FAULT_WIPE | FAULT_DAMAGE |
-                                      FAULT_RESTORE | FAULT_OPERATOR);
+           cluster->faults.enabled & (FAULT_POWER | FAULT_BLACKOUT | FAULT_BAD_DISK | FAULT_WIPE |
+                                      FAULT_DAMAGE | FAULT_RESTORE | FAULT_OPERATOR);
 }
 
 /* --- the owners --- */

@@ -24,6 +24,10 @@ const struct scenario scenarios_regions[] = {
      .script = "C split AB; wait 3000; global; A put; C cannot_put; C cannot_get; each; "
                "A cannot_put; A cannot_get; local; C put; A split B; B heal C; global; "
                "C try_get; heal; wait 3000; local; A put; each; C get; A put; local; C get;"},
+    /* Only A has synced the write when the get begins. After the power loss, it stays away. */
+    {"regions_unsynced_get", .regions = 3, .nodes = 3, .copies = 1,
+     .script = "BC hang_syncs_ms 1000; each; A unsynced_put; A quorum_get; ABC black_out; "
+               "BC start; wait 5000; B quorum_get; A start;"},
     {"regions_context_from_elsewhere", .regions = 2, .nodes = 2, .copies = 1,
      .script = "A put; B get_with_context; A split B; A put; B try_get_with_context; wait 3000; "
                "B try_get_with_context; heal;"},

@@ -280,10 +280,23 @@ static bool busy_key(struct sim_cluster *cluster)
 const struct scenario scenarios_basic[] = {
     {.name = "put_here_get_there", .run = put_here_get_there},
     {.name = "delete", .run = delete_it},
-    {.name = "kill_two_of_five", .run = kill_two_of_five},
+    {.name = "kill_two_of_five", .run = kill_two_of_five, .sloppy = true},
     {.name = "kill_all", .run = kill_all},
     {.name = "hints_come_home", .run = hints_come_home},
     {.name = "power_loss", .run = power_loss},
+    /* A get shows a write that no owner has synced, and the power fails as soon as it has answered.
+     * The first request after that only finds that its connection is gone. */
+    {"unsynced_get", .nodes = 4,
+     .script = "ABC hang_syncs_ms 500; A unsynced_put 3; D quorum_get; ABCD black_out; ABCD start;"
+               "wait 5000; A try_quorum_get; A quorum_get;"},
+    /* The get's own node counts as one of the two copies. */
+    {"unsynced_get_at_owner", .nodes = 3,
+     .script = "AC hang_syncs_ms 500; A unsynced_put 3; A quorum_get; ABC black_out; AC start;"
+               "wait 5000; A try_quorum_get; A quorum_get; B start;"},
+    /* Only A has the write, which has failed, until the get brings it to B. */
+    {"unsynced_write_back", .nodes = 3,
+     .script = "C kill; B free_kib 0; A cannot_put; B free_kib 1000000; B hang_syncs_ms 500;"
+               "A quorum_get; AB black_out; BC start; wait 5000; B quorum_get; A start;"},
     {.name = "orderly_stop", .run = orderly_stop},
     {.name = "split_off", .run = split_off},
     {.name = "hop", .run = hop, .loops = 3},

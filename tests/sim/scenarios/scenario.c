@@ -144,6 +144,7 @@ static bool run(const struct scenario *scenario, struct cluster_options options)
     options.registers = options.transactions ||
                         fnmatch("?(regions_|sick_)registers*", scenario->name, FNM_EXTMATCH) == 0;
     options.register_followers = fnmatch("*registers_followed_*", scenario->name, 0) == 0;
+    options.sloppy |= scenario->sloppy;
     options.zones = scenario->zones;
     options.regions = scenario->regions;
     options.types = fnmatch("types_*", scenario->name, 0) == 0;

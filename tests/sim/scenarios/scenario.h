@@ -19,6 +19,7 @@ struct scenario {
     unsigned zones;     /* over which the machines are dealt out; 0: drawn from the seed */
     unsigned regions;   /* over which the nodes are dealt out; 0: none. "regions_registers_" begins
                            the name of one with a register */
+    bool sloppy;        /* it needs the defaults of --sloppy, so that fallbacks count */
 };
 
 extern const struct scenario scenarios_absences[], scenarios_basic[], scenarios_clocks[],

@@ -38,6 +38,7 @@ enum {
     JOIN,
     KILL,
     CRASH,
+    BLACK_OUT,
     BURN,
     WIPE,
     BACK_UP,
@@ -70,9 +71,10 @@ static bool treat(const struct step *step)
 {
     const unsigned how = step->variant;
 
+    subject(step)->knobs.keeps_only_synced = how == BLACK_OUT;
     if (how == KILL || how == WIPE || how == RESTORE)
         driver_kill(step->driver, step->node);
-    if (how == CRASH)
+    if (how == CRASH || how == BLACK_OUT)
         driver_power_loss(step->driver, step->node, false);
     else if (how == BURN)
         driver_retire(step->driver, step->node);
@@ -132,6 +134,7 @@ enum {
     NO_ID = 1 << 14,
     IF_ABSENT = 1 << 15,
     AT_QUORUM = 1 << 16,
+    UNSYNCED = 1 << 17,
     METHOD = LOST - 1
 };
 
@@ -184,12 +187,12 @@ static bool request(const struct step *step)
         options->r = options->w = step->cluster->regions.quorum;
     options->sloppy = step->variant & SLOPPY;
     options->pw = 0;
-    options->set |= RPC_OPTION_SLOPPY | (reads ? RPC_OPTION_R : RPC_OPTION_W | RPC_OPTION_PW);
-    if (step->variant & AT_QUORUM) {
-        options->set = (options->set & ~RPC_OPTIONS_OF_LEVEL) | RPC_OPTION_CONSISTENCY;
-        options->consistency = CONSISTENCY_QUORUM;
-        options->r = options->pr = RPC_QUORUM_MAJORITY; /* They are for the checkers. */
-    }
+    options->set |=
+        RPC_OPTION_SLOPPY | (reads ? RPC_OPTION_R | RPC_OPTION_PR : RPC_OPTION_W | RPC_OPTION_PW);
+    if (step->variant & UNSYNCED)
+        options->set |= RPC_OPTION_DW;
+    if (step->variant & AT_QUORUM)
+        levels_name(options, CONSISTENCY_QUORUM);
     order.context = (!reads || step->variant & CONTEXT) && context->size > 0 ? context : NULL;
     /* The checker orders requests by their times. */
     if (!cluster_run(step->cluster, MAX(heap_next_us(heap), heap->now_us + 1)))
@@ -426,7 +429,8 @@ static const struct verb verbs[] = {
     {"start", treat, START}, /* with an object: under that machine's name and address */
     {"join", treat, JOIN},
     {"kill", treat, KILL},
-    {"crash", treat, CRASH}, /* a power loss */
+    {"crash", treat, CRASH},         /* a power loss */
+    {"black_out", treat, BLACK_OUT}, /* one that takes all unsynced writes */
     {"burn", treat, BURN},
     {"wipe", treat, WIPE}, /* and start again */
     {"back_up", treat, BACK_UP},
@@ -454,6 +458,7 @@ static const struct verb verbs[] = {
     {"cannot_weight", ask, RPC_WEIGHT | REFUSED},
     {"cannot_cancel", ask, RPC_CANCEL | REFUSED},
     {"put", request, RPC_PUT}, /* to two owners, or as many as the number says */
+    {"unsynced_put", request, RPC_PUT | UNSYNCED}, /* with `dw: 0` */
     {"sloppy_put", request, RPC_PUT | SLOPPY},
     {"try_put", request, RPC_PUT | MAY_FAIL},
     {"try_sloppy_put", request, RPC_PUT | SLOPPY | MAY_FAIL},

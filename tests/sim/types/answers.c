@@ -100,6 +100,7 @@ unsigned types_checker_begin(struct sim_cluster *cluster, unsigned key, const st
         held->ops = mem_resize(held->ops, held->op_count + 64, sizeof(*op));
     kept = &held->ops[held->op_count];
     *kept = *op;
+    levels_complete(&cluster->checker, &kept->options);
     kept->begin_us = cluster->heap.now_us;
     kept->begin_epoch = cluster->membership.epoch->number;
     kept->first_add = held->add_count;
@@ -187,8 +188,7 @@ static bool is_excused(const struct sim_cluster *cluster, const struct types_op 
     const unsigned losers = types_losers(cluster, write);
     const unsigned copies = cluster->checker.sites.count == 0 ? write->owners : 1;
 
-    return excused(EXCUSE_TYPED_SILENT_LOSS,
-                   write->unsynced || losers & cluster->types_checker.doubted) ||
+    return excused(EXCUSE_TYPED_SILENT_LOSS, write->unsynced != 0) ||
            excused(EXCUSE_OLD_DATA, losers >> read->node & 1) ||
            excused(EXCUSE_TYPED_COPIES_LOST, (unsigned)__builtin_popcount(losers) >= copies);
 }

@@ -144,13 +144,15 @@ void types_checker_lost(struct sim_cluster *cluster, unsigned machine, bool wipe
 {
     struct types_checker *checker = &cluster->types_checker;
 
-    if (wiped || checker->doubted >> machine & 1)
+    if (wiped)
         checker->wiped_us[machine] = cluster->heap.now_us;
+    if (checker->doubted >> machine & 1)
+        since_us = 1; /* After a failed sync, older writes may be unsynced too. */
     for (unsigned key = 0; key < TYPES_KEYS && since_us > 0; key++) {
         for (unsigned i = 0; i < checker->keys[key].op_count; i++) {
             struct types_op *op = &checker->keys[key].ops[i];
 
-            if (op->state != OP_DONE || op->end_us >= since_us)
+            if ((wiped || op->options.dw == 0) && (op->state != OP_DONE || op->end_us >= since_us))
                 op->unsynced |= 1U << machine;
         }
     }

@@ -62,6 +62,7 @@ struct cluster_options {
     bool deltas;       /* even small records of registers are sent as deltas */
     bool comparisons;  /* registers are often read as if the disks were full */
     bool levels;       /* many requests name a consistency level */
+    bool sloppy;       /* the defaults are `sloppy_quorum` and `dw = 0`; else the seed decides */
     bool trimming;     /* even short version vectors are trimmed; faults leave time for it */
     bool wrong_clock;  /* one machine's clock is wrong by hours, and so is that of libshoal */
     bool sick_disks;   /* disks are slow, hang and fail, and the power fails */
@@ -174,6 +175,7 @@ struct cluster_result {
     uint64_t trace;   /* a fingerprint of all that happened */
     unsigned changes; /* of members, completed */
     unsigned overlaps_checked, acks_checked, levels_checked;
+    unsigned blackouts;  /* power losses of all nodes at once */
     unsigned trimmed;    /* entries of version vectors */
     unsigned compressed; /* nodes that have had compressed records */
     unsigned reordered;  /* nodes that have reordered their logs */

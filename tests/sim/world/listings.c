@@ -37,7 +37,9 @@ void listings_begin(struct workload *workload, struct workload_client *client)
     struct op removal = {.kind = OP_DELETE,
                          .client = client->index,
                          .begin_us = workload->heap->now_us,
-                         .blind = true};
+                         .blind = true,
+                         .syncs = client->request.options.dw != 0,
+                         .asked_owners = RPC_QUORUM_MAJORITY};
 
     *listing = (struct sim_listing){.open = true};
     removal.needed = removal.needed_owners = (checker->n_max - checker->copies_lacking) / 2 + 1;
