@@ -73,6 +73,7 @@ struct plan {
     unsigned peer_us, client_us; /* round trips; with regions, the first is that between them */
     unsigned sync_us;            /* the mean */
     bool even_syncs;
+    bool unsynced; /* The cluster's `default_dw` is 0, so only durable calls wait for syncs. */
     /* The speed of this resource is set so that it has room for `capacity` calls a second. */
     enum resource bottleneck;
     unsigned capacity;

@@ -291,7 +291,9 @@ void testbed_init(struct testbed *bed, const struct testbed_config *config, uint
                                     .n_max = 3,
                                     .zones = 3,
                                     .segment_bytes = 4 << 20,
-                                    .turn_us_max = 50};
+                                    .turn_us_max = 50,
+                                    .default_consistency = CONSISTENCY_LOCAL_QUORUM,
+                                    .default_dw = !config->unsynced};
 
     assert(config->nodes <= (config->two_regions ? TESTBED_NODES_MAX : NETWORK_SITES));
     *bed = (struct testbed){.config = *config};

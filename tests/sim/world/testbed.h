@@ -27,6 +27,7 @@ struct testbed_config {
     /* The odd nodes form a second region, and the network has a line between the regions. Otherwise
      * it has a line between each pair of nodes. */
     bool two_regions;
+    bool unsynced;          /* `default_dw` is 0; all other defaults are those of shoald */
     uint32_t round_trip_us; /* between the two regions, from the start */
     void (*on_client)(struct testbed *bed, const struct network_event *event);
     void (*on_event)(struct testbed *bed, const struct heap_event *event);
