@@ -89,7 +89,7 @@ func usable(context []byte, reads bool) []byte {
 // Overwrite makes a put read the key first, and replace the values that it finds. It excludes
 // [Seen]. A value that another client writes at the same time still survives as a sibling. Without
 // [LWW], the overwrites and deletes of one key through one client take effect in the order of the calls,
-// alone or in a batch.
+// alone or in a batch. If the read fails, so does the put.
 //
 // One that waits for its turn may be left out for a later one of its kind, and succeeds with that one. Its
 // causal context is then read-only: a get with it returns nothing older than the later write, but a put or

@@ -71,7 +71,7 @@ def test_answers_are_true_and_options_work(cluster, connect):
         assert (head.values, head.siblings, sorted(head.sizes)) == ([], 2, [5, 6])
         assert [each['node'] for each in head.explain] == ['a']
         done = db.put('b', 'k', 'one', context=head.context, return_body=True, explain=True)
-        assert done.values == [b'one'] and done.explain[0]['verdict'] == 'written'
+        assert done.values == [b'one'] and done.explain[0]['verdict'] == 'synced'
         assert db.update('b', 'k', adding(b'two'), return_body=True).values == [b'one two']
         assert db.delete('b', 'k', return_body=True, explain=True).explain
 
@@ -198,8 +198,9 @@ def test_troubled_nodes_are_avoided_and_errors_are_honest(cluster, connect, pati
     proxies[1].node.kill()
     proxies[2].node.kill()
     with connect(best.address) as db:
-        assert not fails('Unavailable', 'r=2', db.delete, 'b', 'k', w=1).may_apply
-        assert db.put('b', 'k', 'alone', overwrite=True, w=1).siblings == 1
+        assert not fails('Unavailable', 'local_quorum', db.delete, 'b', 'k', w=1).may_apply
+        assert not fails('Unavailable', 'local_quorum', db.put, 'b', 'k', 'v', overwrite=True, w=1).may_apply
+        assert db.put('b', 'k', 'alone', overwrite=True, consistency='one').siblings == 1
 
 
 def test_timestamps_are_passed_on_but_not_to_older_nodes(cluster, connect):

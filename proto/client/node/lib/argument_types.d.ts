@@ -133,9 +133,9 @@ export interface PutOptions extends UpdateOptions, RepeatOptions {
   /** Replace the values of the get or put that gave this context. An empty or read-only context covers none. */
   context?: Uint8Array;
   /**
-   * Read the key first, and replace what is found. Without `lww`, the overwrites and deletes of one key through one
-   * client take effect in the order of the calls. One that waits for its turn may be left out for a later one of its
-   * kind, and then succeeds with a read-only context.
+   * Read the key first, and replace what is found. If that read fails, so does the put. Without `lww`, the overwrites
+   * and deletes of one key through one client take effect in the order of the calls. One that waits for its turn may be
+   * left out for a later one of its kind, and then succeeds with a read-only context.
    */
   overwrite?: boolean;
 }
