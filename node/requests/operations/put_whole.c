@@ -2,8 +2,13 @@
  *
  * `put` with `whole`: stores all values and items of a key in one write, for imports and restores.
  * It reads first. Without `overwrite` it stores only a key that is absent. So a client that is
- * interrupted leaves no partial key, and a second attempt finds the first under the key's lock. */
+ * interrupted leaves no partial key, and a second attempt finds the first under the key's lock.
+ *
+ * What it finds may be such an attempt, which still awaits its sync. An import takes a `conflict`
+ * to mean that the key is done. So unless `dw` is 0, that answer waits until the content is as safe
+ * as the put would have made it. */
 #include "node/requests/lww.h"
+#include "node/requests/regions/regions.h"
 #include "node/requests/types/types.h"
 #include "node/requests/writing.h"
 #include "proto/base/memory.h"
@@ -138,6 +143,34 @@ static enum request_next fail_conflict(struct requests *requests, struct request
                         found == REASON_EQUAL    ? "has this content already"
                         : found == REASON_ABSENT ? "is absent"
                                                  : "has other content");
+}
+
+/* Whether the read has shown that enough owners have synced `object`. While the partition moves, or
+ * with a quorum of several regions, the write needs more owners than the read has asked. */
+static bool is_synced(const struct request *request, const struct object *object)
+{
+    CLEANUP(buffer_fini) struct buffer encoded = {0};
+    uint32_t holders;
+
+    if (request->preflist.other_owners || rpc_quorum_is_wide(request->options.w))
+        return false;
+    object_encode(object, &encoded);
+    holders = read_quorum_holders(&request->read_quorum, buffer_bytes(&encoded)) &
+              ~request->reading.unsynced;
+    return (unsigned)__builtin_popcount(holders) >= MAX(request->w, MAX(request->pw, request->dw));
+}
+
+/* Leaves the key's content as it is. If that may not be synced, it is replicated like a repeated
+ * write, and whole_answer_write reports the conflict. */
+static enum request_next keep_content(struct requests *requests, struct request *request,
+                                      const struct object *object, enum rpc_reason found)
+{
+    if (request->dw == 0 || request->options.plan || object_empty(object) ||
+        read_quorum_lost(&request->read_quorum) || is_synced(request, object))
+        return fail_conflict(requests, request, found);
+    request->writing.was_applied = true;
+    request->writing.conflict = found;
+    return REQUEST_WRITES;
 }
 
 /* --- changing --- */
@@ -286,7 +319,7 @@ static enum request_next whole_apply(struct requests *requests, struct request *
         return REQUEST_WRITES;
     }
     if (found == REASON_EQUAL || (found == REASON_DIFFERS && !request->options.overwrite))
-        return fail_conflict(requests, request, found);
+        return keep_content(requests, request, change->object, found);
     next = request->options.force ? REQUEST_WRITES : check_limits(requests, request, &key);
     if (next != REQUEST_WRITES)
         return next;
@@ -304,6 +337,15 @@ static void whole_describe(struct requests *requests, struct request *request,
     pack_bool(pack_key(map, "replaced"), request->writing.replaces_content);
 }
 
+static void whole_answer_write(struct requests *requests, struct request *request)
+{
+    if (request->writing.conflict != REASON_NONE && request->write_quorum.outcome == WRITE_OK &&
+        regions_agree(request))
+        fail_conflict(requests, request, request->writing.conflict);
+    else
+        writing_answer(requests, request, request);
+}
+
 const struct operation put_whole_operation = {
     OPERATION_WRITES,
     .counter = offsetof(struct counters, puts),
@@ -319,4 +361,5 @@ const struct operation put_whole_operation = {
     .after_read = whole_after_read,
     .apply = whole_apply,
     .describe = whole_describe,
+    .answer_write = whole_answer_write,
 };

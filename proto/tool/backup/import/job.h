@@ -7,9 +7,9 @@
 
 /* What a job's request is for. A job ends after any step that leaves nothing to do.
  *
- *     JOB_STORES_WHOLE ---> JOB_READS ---> JOB_CLEARS ---> JOB_WRITES (repeated)
- *                               ^  \________________________^  |
- *                               |______________________________|
+ *     JOB_STORES_WHOLE ---> JOB_READS ---> JOB_CLEARS or JOB_SYNCS ---> JOB_WRITES (repeated)
+ *                               ^  \_____________________________________^  |
+ *                               |___________________________________________|
  *
  * A key goes beyond the first step only if it must be merged or is too large for one request. A
  * register begins with JOB_READS or JOB_WRITES. A write leads back to JOB_READS if it met a
@@ -18,6 +18,7 @@ enum job_step {
     JOB_STORES_WHOLE, /* stores the key in one put with the option `whole` */
     JOB_READS,
     JOB_CLEARS, /* deletes the key with `context`, because it is to be replaced */
+    JOB_SYNCS,  /* waits until what the read has found is synced, because that stays */
     JOB_WRITES, /* writes one value, one group of items, or the register */
 };
 
@@ -88,6 +89,8 @@ uint64_t import_ttl_ms(const struct shoal_value *value);
 /* whole.c */
 /* Returns false if the key is too large for one request. */
 MUST_CHECK bool import_begin_whole(struct import *import, struct job *job);
+/* Follows the job's get with a request that changes nothing, and waits for the key's sync. */
+void import_await_sync(struct import *import, struct job *job);
 /* Handles the reply to a put with `whole`. Returns false if it is a failure that the caller must
  * report, and that ends the job. */
 MUST_CHECK bool import_take_whole(struct import *import, struct job *job,
@@ -103,6 +106,8 @@ void import_take_register(struct import *import, struct job *job, const struct s
 void import_arrange(struct job *job);
 void import_begin_steps(struct import *import, struct job *job);
 void import_take_result(struct import *import, struct job *job, const struct shoal_reply *reply);
+/* Writes the next of the missing values or items, or ends the job if none is left. */
+void import_write_next(struct import *import, struct job *job);
 /* Checks the key's values, together with the `kept` values that stay in the cluster, against the
  * cluster's limits. Sets JOB_FORCED if they exceed one. If the key must be refused, it prints why
  * and returns false. */

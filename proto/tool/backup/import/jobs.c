@@ -161,7 +161,7 @@ void import_print_refusal(const struct import *import, const struct job *job, co
 
 static bool is_whole(const struct job *job)
 {
-    return job->step == JOB_STORES_WHOLE;
+    return job->step == JOB_STORES_WHOLE || job->step == JOB_SYNCS;
 }
 
 void import_submit(struct import *import, struct job *job)

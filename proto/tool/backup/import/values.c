@@ -109,6 +109,24 @@ static void take_found(struct import *import, struct job *job, const struct shoa
     }
 }
 
+void import_write_next(struct import *import, struct job *job)
+{
+    if (job->key->item_count > 0) {
+        import_prepare(import, job, SHOAL_CHANGE);
+        import_submit(import, job);
+    } else {
+        put_next(import, job);
+    }
+}
+
+/* Whether the job's get has found content that stays, and that the job will not write again. */
+static bool relies_on_read(const struct job *job)
+{
+    return job->step == JOB_READS && job->fate != FATE_REFUSED &&
+           (job_is(job, JOB_HAS_ITEMS) ||
+            !(job_is(job, JOB_WAS_EMPTY) || job_is(job, JOB_REPLACED)));
+}
+
 void import_take_result(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
     if (job->step != JOB_READS) {
@@ -130,11 +148,10 @@ void import_take_result(struct import *import, struct job *job, const struct sho
         job->request.options.set |= SHOAL_OPTION_CONTEXT;
         job->request.options.context = shoal_view(job->context.data, job->context.size);
         import_submit(import, job);
-    } else if (job->key->item_count > 0) {
-        import_prepare(import, job, SHOAL_CHANGE);
-        import_submit(import, job);
+    } else if (relies_on_read(job) && !import->stepwise) {
+        import_await_sync(import, job);
     } else {
-        put_next(import, job);
+        import_write_next(import, job);
     }
 }
 

@@ -63,19 +63,26 @@ static bool may_fit(const struct export_key *key, uint64_t now_ms)
     return size <= SHOAL_VALUE_SIZE_MAX;
 }
 
-static void submit_whole(struct import *import, struct job *job)
+static void prepare_whole(const struct import *import, struct job *job, enum job_step step)
 {
     struct shoal_options *options = &job->request.options;
     const struct shoal_options *given = &import->tool->arguments.options;
 
     import_prepare(import, job, SHOAL_PUT);
-    job->step = JOB_STORES_WHOLE;
+    job->step = step;
     options->set &= ~(uint32_t)(SHOAL_OPTION_CONTEXT | SHOAL_OPTION_TTL_MS | SHOAL_OPTION_LWW);
     options->set |= SHOAL_OPTION_WHOLE | (import->plans ? SHOAL_OPTION_PLAN : 0);
     if (!(given->set & SHOAL_OPTION_CONSISTENCY)) {
         options->set |= SHOAL_OPTION_R;
         options->r = given->set & SHOAL_OPTION_R ? given->r : SHOAL_QUORUM;
     }
+}
+
+static void submit_whole(struct import *import, struct job *job)
+{
+    struct shoal_options *options = &job->request.options;
+
+    prepare_whole(import, job, JOB_STORES_WHOLE);
     options->overwrite = import_replaces(import);
     options->set |= options->overwrite ? SHOAL_OPTION_OVERWRITE : 0;
     job->request.value = shoal_view(job->whole.data, job->whole.size);
@@ -96,6 +103,32 @@ bool import_begin_whole(struct import *import, struct job *job)
         import_end_job(import, job);
     else
         submit_whole(import, job);
+    return true;
+}
+
+/* An empty put without `overwrite` always ends in a conflict, which waits for the sync. A get would
+ * wait only at some levels, and takes no `dw`. The put reads as many owners as the get has. */
+void import_await_sync(struct import *import, struct job *job)
+{
+    const struct shoal_options read = job->request.options;
+    struct shoal_options *options = &job->request.options;
+
+    prepare_whole(import, job, JOB_SYNCS);
+    options->set &= ~(uint32_t)SHOAL_OPTION_FORCE; /* it would need an admin's token */
+    if (read.set & SHOAL_OPTION_CONSISTENCY)
+        options->consistency = read.consistency;
+    else if (read.set & SHOAL_OPTION_R)
+        options->r = read.r;
+    import_submit(import, job);
+}
+
+/* A node that is too old for `whole` cannot be asked to wait. */
+static bool take_sync(struct import *import, struct job *job, const struct shoal_reply *reply)
+{
+    if (reply->failed && strcmp(reply->code, "conflict") != 0 &&
+        !reply_has_reason(reply, REASON_LACKS_FEATURE))
+        return false;
+    import_write_next(import, job);
     return true;
 }
 
@@ -159,6 +192,8 @@ static void turn_to_steps(struct import *import, struct job *job, const struct s
 
 bool import_take_whole(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
+    if (job->step == JOB_SYNCS)
+        return take_sync(import, job, reply);
     if (!reply->failed) {
         job->written = 1;
         job_note(job, JOB_REPLACED, has_replaced(reply));
