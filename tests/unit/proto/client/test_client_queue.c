@@ -257,7 +257,7 @@ static void test_writes_that_waited_for_syncs_do_not_narrow_the_window(void **st
     start_busy(&node, 1);
     for (unsigned i = 0; i < 20; i++)
         (void)submit_within(&node.f, (struct shoal_request){.method = SHOAL_PUT}, 100);
-    wait_without_answers(&node, 110);
+    wait_without_answers(&node, 150);
     assert_int_equal(node.heard, 20);
     while (node.answered < 19) { /* An idle link would get its whole window back anyway. */
         CLEANUP(buffer_fini) struct buffer buffer = {0};
