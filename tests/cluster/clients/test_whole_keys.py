@@ -54,6 +54,9 @@ def test_each_kind_of_key_is_stored_once_and_replaces_any_other(cluster):
         assert put(node, key, [(VALUE, '', 'expired', 1)], overwrite=True)['replaced']
         assert reason(node, key, [(ELEMENT, 'e', '', 0), (LIFETIME, '', 5, 1)]) == 'equal'
     assert listed([node]) == {}
+    for with_values in False, True:
+        assert listed([node], deleted=True, return_body=with_values) == {
+            key.encode(): {'bucket': b'b', 'values': []} for key in KEYS}
 
 
 def test_what_is_malformed_or_too_large_is_refused(cluster):

@@ -8,7 +8,7 @@ import re
 import pytest
 
 from harness.admin import metrics, with_admin
-from harness.cluster import shoal, wait_until, wait_voting
+from harness.cluster import refused, shoal, wait_until, wait_voting
 from harness.exports import export_of, fill, imported, tool
 from harness.faults import Faults
 from harness.restoring import each_kind, restored, send
@@ -66,6 +66,23 @@ def test_a_key_is_already_there_only_once_it_is_synced(cluster, settings, flags)
         assert check_waits(node, flags, 'import', '-', '--overwrite', stdin=text) == {}
         assert check_waits(node, flags, 'restore', backups) == {}
         assert check_waits(node, flags, 'restore', backups, '--exact') == {}
+
+
+@ways_to_ask_for_syncs
+def test_an_exact_restore_waits_for_keys_that_are_deleted_already(cluster, settings, flags):
+    node, *_ = nodes = start(cluster, **settings)
+    backups, kinds = cluster.directory / 'backups', ('plain', 'set', 'register')
+    send(node, [('put', bucket, 'old', 'v', SYNCED) for bucket in kinds])
+    tool(node, 'backup', backups)
+    send(node, [('put', 'plain', 'new', 'v', SYNCED), ('change', 'set', 'new', 'set', {'add': ['e']}, SYNCED),
+                ('register_put', 'register', 'new', 'v')])
+    with hanging_syncs(nodes):
+        node.call('delete', 'plain', 'new', UNSYNCED)
+        node.call('delete', 'set', 'new', UNSYNCED)
+        refused('timeout', '', node.call, 'register_delete', 'register', 'new', {'timeout_ms': 300})
+        for bucket in kinds:
+            counts = check_waits(node, flags, 'restore', backups, '--exact', '--bucket', bucket)
+            assert 'deleted' not in counts
 
 
 @ways_to_ask_for_syncs

@@ -68,7 +68,6 @@ def test_list_drop_and_locate_keep_the_two_kinds_of_key_apart(cluster):
 
     cursor = node.call('list', 'b', {'registers': True, 'limit': 1})['cursor']
     refused('bad_request', 'cursor', node.call, 'list', 'b', {'cursor': cursor})
-    refused('bad_request', "needs 'registers'", node.call, 'list', 'b', {'deleted': True})
     refused('bad_request', "'w'", node.call, 'drop', 'b', {'registers': True, 'w': 1})
 
     for key in 'k1', 'k2', 'k3', 'k4':  # a listing is in the order of the positions

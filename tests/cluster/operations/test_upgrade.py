@@ -828,6 +828,19 @@ def test_the_tool_shows_what_is_sloppy_or_unsynced_at_a_node_of_0_15(cluster):
     assert check['text'].endswith("default_dw = 0 (at a); the node's release lacks this check (at b, c)")
 
 
+def test_an_exact_restore_works_at_a_node_of_0_15(cluster):
+    """Such a node refuses to list the plain keys that are deleted."""
+    old = cluster.add_group('a', partitions=16)[0]
+    old.program = old_tree(V0_15) / 'build' / last_release.SHOALD
+    wait_voting([old.start()])
+    backups = cluster.directory / 'backups'
+    old.call('put', 'b', 'saved', 'v')
+    assert tool('backup', backups, '--node', old.address).returncode == 0
+    old.call('put', 'b', 'new', 'v')
+    done = tool('restore', backups, '--exact', '--node', old.address)
+    assert done.returncode == 0 and '1 deleted, 1 unchanged' in done.stdout, done
+
+
 def test_an_owner_of_0_15_gets_the_numbers_of_sloppy_quorum(cluster):
     """All nodes default to a majority of the owners, so only the forwarded numbers let a fallback count."""
     new, old, away = nodes = start_beside_0_15(cluster, 'abc', n_max=2)

@@ -2,6 +2,7 @@
 #include "proto/tool/backup/restore/sweep.h"
 
 #include "proto/base/memory.h"
+#include "proto/client/lib/answers/wanted.h"
 #include "proto/model/register.h"
 #include "proto/tool/cli/progress.h"
 #include "proto/tool/io/interrupt.h"
@@ -108,14 +109,31 @@ static struct export_key *empty_key(const struct shoal_entry *entry, bool is_reg
     return key;
 }
 
+/* Whether the page's next entry is that of a deleted key. Such a key has no values, or for a
+ * register the value nil. */
+static bool next_is_deleted(const struct shoal_page *page)
+{
+    struct wanted values = {.name = "values", .type = PACKED_ARRAY};
+    struct wanted value = {.name = "value", .type = PACKED_BIN};
+    struct shoal_bytes rest = page->rest;
+
+    if (!wanted_read(&rest, &values, 1) || !values.found)
+        return false;
+    rest = wanted_view(&values);
+    return !wanted_read(&rest, &value, 1) || (value.found && !value.value.bytes.data);
+}
+
 static void take_page(struct sweep *sweep, struct import *import, struct shoal_page *page,
                       bool registers)
 {
-    for (struct shoal_entry entry; shoal_page_next(page, &entry);) {
+    struct shoal_entry entry;
+
+    for (bool deleted = next_is_deleted(page); shoal_page_next(page, &entry);
+         deleted = next_is_deleted(page)) {
         if (!positions_lack(&sweep->saved, position_of(sweep, entry.bucket, entry.key, registers)))
             continue;
         if (!key_set_has(&sweep->buckets, entry.bucket, shoal_view(NULL, 0)))
-            sweep->foreign++;
+            sweep->foreign += !deleted;
         else if (!was_damaged(sweep, &entry, registers))
             import_key(import, empty_key(&entry, registers));
     }
@@ -138,6 +156,21 @@ static bool may_go_on(const struct sweep *sweep)
     return !error && !sweep->too_damaged;
 }
 
+/* Nodes before 1.0 refuse to list the deleted ones among plain keys. */
+static int list_page(struct patience *patience, const struct tool *tool,
+                     struct shoal_request *request, struct shoal_reply *ret_reply)
+{
+    const int r = retry_call(patience, tool, request, ret_reply);
+
+    if (r || !ret_reply->failed || strcmp(ret_reply->code, "bad_request") != 0)
+        return r;
+    request->options.set &= ~(uint32_t)SHOAL_OPTION_DELETED;
+    shoal_reply_fini(ret_reply);
+    return retry_call(patience, tool, request, ret_reply);
+}
+
+/* It also takes the keys that are deleted already. An interrupted restore may have deleted them,
+ * and a power cut would bring them back until that is synced. */
 static bool walk(struct sweep *sweep, struct import *import, bool registers)
 {
     struct shoal_request request = {
@@ -151,6 +184,7 @@ static bool walk(struct sweep *sweep, struct import *import, bool registers)
     uint64_t count = 0;
 
     request.options.set |= registers ? SHOAL_OPTION_REGISTERS : 0;
+    request.options.set |= import->plans ? 0 : SHOAL_OPTION_DELETED;
     positions_rewind(&sweep->saved);
     progress_begin(&progress, registers ? "registers" : "comparing", ALL_PPM, shoal_now_us());
     progress.quiet = import->tool->arguments.json || !progress.terminal;
@@ -159,7 +193,7 @@ static bool walk(struct sweep *sweep, struct import *import, bool registers)
         int r;
 
         request.value = shoal_view(page.cursor, page.cursor_size);
-        r = retry_call(&patience, import->tool, &request, &reply);
+        r = list_page(&patience, import->tool, &request, &reply);
         if (r || !shoal_page_open(&reply, &page))
             return fail_call(r, &reply);
         count += page.count;
