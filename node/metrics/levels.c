@@ -21,10 +21,11 @@ void level_counts_text(const struct level_counts *counts, struct buffer *text)
     } series[LEVEL_COUNTS] = {
         [LEVEL_READS] = {"shoal_level_reads_total", NULL,
                          "Successful gets that this node coordinated, by consistency level. A get "
-                         "that names no level counts under its r."},
-        [LEVEL_WRITES] = {"shoal_level_writes_total", NULL,
-                          "Successful writes that this node coordinated, by consistency level. A "
-                          "write that names no level counts under its w."},
+                         "at sloppy_quorum, or with quorums of its own, counts under its r."},
+        [LEVEL_WRITES] =
+            {"shoal_level_writes_total", NULL,
+             "Successful writes that this node coordinated, by consistency level. A "
+             "write at sloppy_quorum, or with quorums of its own, counts under its w."},
         [LEVEL_FALLBACK_WRITES] = {"shoal_level_fallback_writes_total", NULL,
                                    "Successful writes that met their quorum only with the help of "
                                    "a fallback."},

@@ -6,10 +6,10 @@
 
 #include "proto/wire/consistency.h"
 
-/* A request that names no level counts under the number of nodes that it waited for, which is its
- * `r` or `w`. The first rows are for 1, 2, 3, and 4 or more nodes, and the levels follow. The
- * numbers of the rows are on the wire (node/io/admin/figures.h). `sloppy_quorum` has no row,
- * because the libraries send it as numbers. */
+/* A request with quorums of its own counts under the number of nodes that it waited for, which is
+ * its `r` or `w`. So does one at `sloppy_quorum`, which the libraries send as numbers. The first
+ * rows are for 1, 2, 3, and 4 or more nodes, and the levels follow. The numbers of the rows are on
+ * the wire (node/io/admin/figures.h). */
 enum { LEVEL_NUMBER_ROWS = 4, LEVEL_ROWS = LEVEL_NUMBER_ROWS + CONSISTENCY_EACH_QUORUM };
 
 /* The numbers are on the wire: only append. */
