@@ -196,8 +196,13 @@ static struct message message_for(struct requests *requests, const struct reques
     struct buffer *payload = &requests->relay_payload;
 
     onward.options.set = !relays ? 0 : writes ? WRITE_OPTIONS : READ_OPTIONS;
-    if (relays && request->options.n != 0)
+    if (relays && request->options.n != 0) {
+        /* A default may exceed the request's `n`, and the relay would refuse that. */
         onward.options.set |= RPC_OPTION_N;
+        onward.options.pr = MIN(onward.options.pr, onward.options.n);
+        onward.options.pw = MIN(onward.options.pw, onward.options.n);
+        onward.options.dw = MIN(onward.options.dw, onward.options.n);
+    }
     /* A write-back. Before 0.8, a relay treats it as a write with this `pw`. */
     if (relays && relays->of_read) {
         onward.options.set = RPC_OPTION_PW;
