@@ -16,8 +16,8 @@
  * lost data unawares, a majority of them in some region have lost their stores, or one has refused
  * a copy for lack of room while the get ran.
  *
- * A power loss counts as such a loss only for a request whose `dw` is 0. All others must outlive
- * it, even if it hits all nodes at once. */
+ * A power loss counts as such a loss only for a request whose `dw` is 0, and for a get with both
+ * `head` and `notfound_ok`. All others must outlive it, even if it hits all nodes at once. */
 #pragma once
 
 #include "tests/sim/checkers/checker.h"
