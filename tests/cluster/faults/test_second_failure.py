@@ -30,10 +30,10 @@ def reload_all(nodes, **settings):
         node.call('reload')
 
 
-def assert_serves(node):
+def assert_serves(node, **options):
     for key in KEYS[:30]:
-        assert node.call('get', 'b', key)['values']
-        node.call('put', 'other', key, b'v')
+        assert node.call('get', 'b', key, options)['values']
+        node.call('put', 'other', key, b'v', options)
 
 
 def test_two_of_four_serve_during_a_removal_and_the_advice_ends_it(cluster):
@@ -46,7 +46,7 @@ def test_two_of_four_serve_during_a_removal_and_the_advice_ends_it(cluster):
     assert [ask(node, '/caught-up')[0] for node in nodes[:3]] == [503] * 3
     assert ask(first, '/warmed-up')[0] == 200
     second.stop()
-    assert_serves(first)
+    assert_serves(first, consistency='sloppy_quorum')  # Some keys lack two of their old owners.
     victim.start()
     wait_until('it has restarted empty', lambda: 'until the members take it back' in victim.log())
     wait_advice(first, 'It cannot be taken back while b is away, so start that member')
@@ -88,7 +88,7 @@ def test_three_that_became_two_keep_valid_requests_and_use_the_returning_member(
     assert ask(victim, '/warmed-up')[0] == 503
     wait_until('no restart is allowed', lambda: 'restoring' in ask(first, '/caught-up')[1])
     second.stop()
-    assert_serves(first)
+    assert_serves(first, consistency='sloppy_quorum')  # The returning member does not count as an owner yet.
     second.start()
     reload_all([victim], repair_bytes_per_second=QUICK)
     wait_returned(victim, nodes)

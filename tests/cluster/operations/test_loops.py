@@ -131,7 +131,7 @@ def test_kill_loses_nothing_acknowledged(cluster):
         key, port = f'n{number}', random.choice(loop_ports(random.choice(nodes)))
         try:
             with Client(port) as client:
-                client.call('put', BUCKET, key, b'%d' % number)
+                client.call('put', BUCKET, key, b'%d' % number, {'dw': 0})  # A kill needs no sync.
                 acked[key] = b'%d' % number
         except (OSError, Refused):
             pass
