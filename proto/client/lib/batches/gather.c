@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/batches/gather.h"
 
+#include "proto/client/lib/answers/wanted.h"
 #include "proto/client/lib/health.h"
 #include "proto/client/lib/repeats.h"
 #include "proto/msgpack/tree.h"
@@ -201,6 +202,22 @@ static struct bytes with_unfit(struct bytes map, struct bytes word, struct buffe
     return buffer_bytes(copy);
 }
 
+static bool has_awaited_syncs(struct reader results, unsigned count)
+{
+    const struct bytes syncs = bytes_of_string(rpc_reason_text(REASON_SYNCS));
+    struct rpc_response part = {0};
+
+    for (unsigned i = 0; i < count && rpc_batch_next_result(&results, &part); i++) {
+        struct shoal_bytes details = shoal_view(part.result.data, part.result.size);
+        struct wanted reason = {.name = "reason", .type = PACKED_STR};
+
+        if (part.failed && wanted_read(&details, &reason, 1) &&
+            bytes_equal(reason.value.bytes, syncs))
+            return true;
+    }
+    return false;
+}
+
 void gather_answer(struct client_turn *turn, unsigned index, struct link *link,
                    const struct rpc_response *response)
 {
@@ -215,6 +232,7 @@ void gather_answer(struct client_turn *turn, unsigned index, struct link *link,
 
     if (link->batch.msgid == response->id)
         link->batch.end = 0;
+    link->batch_awaited_syncs = valid && !response->failed && has_awaited_syncs(results, count);
     for (unsigned i = 0; valid && i < count; i++) {
         valid = response->failed || rpc_batch_next_result(&results, &part);
         part.id = msgids[i];
@@ -223,6 +241,7 @@ void gather_answer(struct client_turn *turn, unsigned index, struct link *link,
         if (valid)
             take_result(turn, index, link, &part);
     }
+    link->batch_awaited_syncs = false;
     if (!valid)
         (void)snprintf(link->refusal, sizeof(link->refusal),
                        "answered a batch with something malformed");
