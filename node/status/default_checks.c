@@ -15,22 +15,21 @@
 typedef bool weakness(struct rpc_options options, unsigned copies);
 
 /* Without fallbacks, all nodes of the quorum are owners. */
-static bool lacks_majority(int32_t nodes, int32_t owners, bool takes_fallbacks, unsigned n)
+static int32_t owners_needed(int32_t nodes, int32_t owners, bool takes_fallbacks, unsigned n)
 {
-    const int32_t needed =
-        MAX(rpc_quorum_of(owners, n), takes_fallbacks ? 0 : rpc_quorum_of(nodes, n));
-
-    return 2 * needed <= (int32_t)n;
+    return MAX(rpc_quorum_of(owners, n), takes_fallbacks ? 0 : rpc_quorum_of(nodes, n));
 }
 
+/* A majority of a smaller `n` is not enough, because any owner can take the place of another. */
 static bool is_sloppy(struct rpc_options options, unsigned copies)
 {
     const unsigned n = options.n ? MIN((unsigned)rpc_quorum_of(options.n, copies), copies) : copies;
 
     if (options.consistency != CONSISTENCY_NONE)
         quorums_expand_level(&options, n, false);
-    return lacks_majority(options.r, options.pr, options.sloppy, n) ||
-           lacks_majority(options.w, options.pw, options.sloppy, n);
+    return 2 * MIN(owners_needed(options.r, options.pr, options.sloppy, n),
+                   owners_needed(options.w, options.pw, options.sloppy, n)) <=
+           (int32_t)copies;
 }
 
 static bool is_unsynced(struct rpc_options options, unsigned copies)

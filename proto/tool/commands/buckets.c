@@ -98,7 +98,7 @@ static bool lacks_majority(const json_t *settings, const char *nodes_name, const
     const int32_t owners = rpc_quorum_of(quorum_in(settings, owners_name, by_level), n);
     const bool takes_fallbacks = !json_is_false(json_object_get(settings, "sloppy"));
 
-    return 2 * MAX(owners, takes_fallbacks ? 0 : nodes) <= (int32_t)n;
+    return 2 * MAX(owners, takes_fallbacks ? 0 : nodes) <= (int32_t)copies;
 }
 
 /* Returns an array with the words for the guarantees that these settings give up. */

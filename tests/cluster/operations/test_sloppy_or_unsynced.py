@@ -37,7 +37,7 @@ SECTIONS = {
     'w = 1, pw = 2': ('', 'sloppy unsynced'),
     'pw = 1, sloppy = false': ('', 'unsynced'),
     'w = 1, sloppy = false': ('sloppy', 'sloppy unsynced'),
-    'n = 1': ('', 'unsynced'),
+    'n = 1': ('sloppy', 'sloppy unsynced'),
     'n = 2': ('', 'sloppy unsynced'),
     'n = 2, pw = 1': ('sloppy', 'sloppy unsynced'),
 }
@@ -71,7 +71,7 @@ def test_a_majority_depends_on_the_number_of_copies(cluster: Cluster) -> None:
     node, *_ = cluster.start('abcd', n_max=4, partitions=16, loops=1)
     named = {'half': 'w = 2', 'most': 'w = 3', 'fewer': 'n = 3, w = 2'}
     reload(node, sections_of(named))
-    wanted = {None: [], 'half': ['sloppy'], 'most': [], 'fewer': []}
+    wanted = {None: [], 'half': ['sloppy'], 'most': [], 'fewer': ['sloppy']}
     assert marks(node) == marks_of_doctor(node, list(named)) == wanted
 
 
