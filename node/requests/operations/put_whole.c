@@ -46,8 +46,9 @@ static bool whole_after_read(struct requests *requests, struct request *request)
         return true;
     origin = options_origin(request, RPC_OPTION_R);
     request_fail(requests, request, RPC_INCOMPLETE, &RPC_RETRY_AFTER(RETRY_LATER_MS, false),
-                 "a put with `whole` reads first, and fewer than %s%u owners answered%s",
-                 origin.label, request->r, origin.text);
+                 "a put with `whole` reads first, and fewer than %s%u owners answered%s%s",
+                 origin.label, request->r, origin.text,
+                 options_advise_sloppy(request, RPC_OPTION_R, (int)read_quorum_owners(read)));
     return false;
 }
 
