@@ -39,18 +39,20 @@ static inline bool write_back_applies(const struct request *request)
            !request->writes && request->reading.hint_for == 0;
 }
 
+/* Whether this get is how a library fetches the context for an overwrite, a delete or a remove. */
+static inline bool get_prepares_write(const struct request *request)
+{
+    return request->options.head && request->options.set & RPC_OPTION_NOTFOUND_OK &&
+           !request->has_context;
+}
+
 /* Whether only synced copies count for this read or write-back. A relay does as its coordinator.
- *
- * A library reads with `head` and `notfound_ok` before an overwrite, and shows the result to
- * nobody. That read needs no sync, and waiting for one would defeat an overwrite's `dw: 0`. */
+ * The read before a write shows its result to nobody, and the write waits for its own syncs. If
+ * that read waited too, it would defeat the write's `dw: 0`. */
 static inline bool write_back_syncs(const struct request *request)
 {
-    const struct rpc_options *options = &request->options;
-    const bool prepares_overwrite =
-        options->head && options->notfound_ok && options->set & RPC_OPTION_NOTFOUND_OK;
-
-    return options->dw != 0 &&
-           (request->relayed || (write_back_applies(request) && !prepares_overwrite));
+    return request->options.dw != 0 &&
+           (request->relayed || (write_back_applies(request) && !get_prepares_write(request)));
 }
 
 /* Whether the replies to the request's read show that enough owners in this region have `merged`,

@@ -12,6 +12,7 @@ import pytest
 
 from harness.cluster import Refused, mounted, not_installed, patiently, wait_until, wait_voting
 from harness.faults import Faults
+from harness.ways import ways_through
 
 SHUT_DOWN, WITHOUT_FLUSH = 0x8004587d, 2  # EXT4_IOC_SHUTDOWN and its flag
 STALL_MS, BRIEF = 600000, {'timeout_ms': 300}
@@ -104,3 +105,26 @@ def test_a_get_shows_nothing_that_the_cut_takes_back(machine):
     assert reader.call('get', 'b', 'untouched')['values'] == [b'old']
     machine.cut_power()
     assert machine.values('overwrite') == machine.values('delete') == [b'old']
+
+
+def test_through_every_client_only_dw_decides_whether_a_removal_waits_for_syncs(cluster, patient_clients):
+    """The read before a removal waits for no sync. So a removal that finds its work done must wait itself."""
+    nodes = cluster.add_group('abc', loops=1)
+    faults = [Faults(node) for node in nodes]
+    wait_voting([node.start() for node in nodes])
+    with ways_through(cluster, nodes[0]) as ways:
+        for call in 'put', 'set_add':  # The first write of a kind syncs small files too, and so would hang.
+            assert ways['protocol'](call, 'b', call, {'consistency': 'all'}).code == 'ok'
+        for each in faults:
+            each.sync_ms = STALL_MS
+        try:
+            for name in 'protocol', 'Python', 'Node.js', 'Go', 'HTTP':  # The gateway uses libshoal.
+                brief = {'timeoutMs' if name == 'Node.js' else 'timeout_ms': BRIEF['timeout_ms']}
+                for call, before in ('delete', 'put'), ('delete_many', 'put'), ('set_remove', 'set_add'):
+                    key = f'{name}-{call}'
+                    assert ways['protocol'](before, 'b', key, {'dw': 0}).code == 'ok'
+                    assert ways[name](call, 'b', key, {'dw': 0}).code == 'ok', key
+                    assert ways[name](call, 'b', key, brief).code not in ('ok', 'bad_request'), key
+        finally:
+            for node in nodes:
+                node.kill()

@@ -374,15 +374,14 @@ static void test_other_keys_and_weaker_gets_wait_for_no_sync(void **state)
     assert_string_equal(get_now(f, 0, "k", CONSISTENCY_NONE), "no answer");
 }
 
-static void
-test_of_the_gets_without_values_only_that_before_an_overwrite_does_not_wait(void **state)
+static void test_of_the_gets_without_values_only_that_before_a_write_does_not_wait(void **state)
 {
     struct fixture *f = form_unsynced(state, 1, 07);
 
-    at(f, CONSISTENCY_NONE)->set = RPC_OPTION_HEAD | RPC_OPTION_NOTFOUND_OK;
+    at(f, CONSISTENCY_NONE)->set = RPC_OPTION_HEAD;
     f->options.head = true;
     assert_string_equal(code(f, node_rig_get(&f->rig, 0, "k", &f->options)), "no answer");
-    f->options.notfound_ok = true;
+    f->options.set |= RPC_OPTION_NOTFOUND_OK;
     assert_string_equal(code(f, node_rig_get(&f->rig, 0, "k", &f->options)), "");
     f->options.head = false;
     assert_string_equal(code(f, node_rig_get(&f->rig, 0, "k", &f->options)), "no answer");
@@ -435,7 +434,7 @@ int main(void)
         TEST(test_a_get_that_times_out_names_the_syncs),
         TEST(test_one_stalled_disk_holds_no_get_up),
         TEST(test_other_keys_and_weaker_gets_wait_for_no_sync),
-        TEST(test_of_the_gets_without_values_only_that_before_an_overwrite_does_not_wait),
+        TEST(test_of_the_gets_without_values_only_that_before_a_write_does_not_wait),
         TEST(test_a_write_back_is_synced),
         TEST(test_a_wide_get_waits_for_the_syncs_of_other_regions),
     };
