@@ -54,6 +54,9 @@ class Machine:
         fcntl.ioctl(root, SHUT_DOWN, struct.pack('I', WITHOUT_FLUSH))
         os.close(root)
         self.stack.close()
+        # Another test's mount namespace can keep the dead file system alive, and the same image would get it.
+        subprocess.run(['cp', '--sparse=always', self.image, f'{self.image}-after'], check=True)
+        self.image = f'{self.image}-after'
         self.boot()
 
     def values(self, key):
