@@ -412,11 +412,12 @@ static void print_command(const struct command_text *text)
     printf("Example:\n  shoal %s\n", text->example);
     print_command_flags(text, true);
     print_command_flags(text, false);
-    if (has_word(text->flags, "consistency"))
+    if (has_word(text->flags, "consistency")) {
         puts("\nA LEVEL is any, one, two, three, quorum, all, local_one, local_quorum,\n"
              "each_quorum or sloppy_quorum. The usual default, local_quorum, needs a majority\n"
              "of a key's owners, so reads see writes. sloppy_quorum lets other nodes stand in\n"
              "for owners that are down, but then reads may miss writes.");
+    }
     if (has_word(text->flags, "r"))
         puts("A QUORUM is a number, or one, quorum or all. With several regions, --r and --w\n"
              "also take local_one, local_quorum, global_quorum and each_quorum.");
