@@ -47,7 +47,7 @@ static inline bool get_prepares_write(const struct request *request)
 }
 
 /* Whether only synced copies count for this read or write-back. A relay does as its coordinator.
- * The read before a write shows its result to nobody, and the write waits for its own syncs. If
+ * The read before a write only fetches a context, and the write waits for its own syncs. If
  * that read waited too, it would defeat the write's `dw: 0`. */
 static inline bool write_back_syncs(const struct request *request)
 {

@@ -127,7 +127,8 @@ def test_through_every_client_only_dw_decides_whether_a_removal_waits_for_syncs(
                     key = f'{name}-{call}'
                     assert ways['protocol'](before, 'b', key, {'dw': 0}).code == 'ok'
                     assert ways[name](call, 'b', key, {'dw': 0}).code == 'ok', key
-                    assert ways[name](call, 'b', key, brief).code not in ('ok', 'bad_request'), key
+                    outcome = ways[name](call, 'b', key, brief)
+                    assert outcome.code in ('timeout', 'unknown'), (key, outcome)
         finally:
             for node in nodes:
                 node.kill()
