@@ -354,6 +354,17 @@ static void test_one_stalled_disk_holds_no_get_up(void **state)
         assert_string_equal(get_now(f, machine, "k", CONSISTENCY_NONE), "");
 }
 
+static void test_a_coordinator_that_is_behind_does_not_wait_for_its_stalled_disk(void **state)
+{
+    struct fixture *f = form_regions(state, 1, 3, configure_safe);
+
+    f->rig.no_exchange = true;
+    f->rig.filter = leaves_the_last_out;
+    assert_string_equal(code(f, node_rig_put(&f->rig, 0, "k", text("v"), NULL)), "");
+    stall_syncs(f, 04);
+    assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 2, "k", NULL)), 1);
+}
+
 static void test_other_keys_and_weaker_gets_wait_for_no_sync(void **state)
 {
     struct fixture *f = form_unsynced(state, 1, 07);
@@ -433,6 +444,7 @@ int main(void)
         TEST(test_a_get_waits_until_a_majority_has_synced_its_result),
         TEST(test_a_get_that_times_out_names_the_syncs),
         TEST(test_one_stalled_disk_holds_no_get_up),
+        TEST(test_a_coordinator_that_is_behind_does_not_wait_for_its_stalled_disk),
         TEST(test_other_keys_and_weaker_gets_wait_for_no_sync),
         TEST(test_of_the_gets_without_values_only_that_before_a_write_does_not_wait),
         TEST(test_a_write_back_is_synced),
