@@ -51,5 +51,34 @@
         low_;                                                                                      \
     })
 
-#define MIN(a, b) ((a) < (b) ? (a) : (b))
-#define MAX(a, b) ((a) > (b) ? (a) : (b))
+#define DEFINE_MIN_MAX(name, type)                                                                 \
+    static ALWAYS_INLINE type min_of_##name(type a, type b)                                        \
+    {                                                                                              \
+        return a < b ? a : b;                                                                      \
+    }                                                                                              \
+    static ALWAYS_INLINE type max_of_##name(type a, type b)                                        \
+    {                                                                                              \
+        return a > b ? a : b;                                                                      \
+    }
+DEFINE_MIN_MAX(int, int)
+DEFINE_MIN_MAX(unsigned, unsigned)
+DEFINE_MIN_MAX(long, long)
+DEFINE_MIN_MAX(unsigned_long, unsigned long)
+DEFINE_MIN_MAX(long_long, long long)
+DEFINE_MIN_MAX(unsigned_long_long, unsigned long long)
+DEFINE_MIN_MAX(double, double)
+#undef DEFINE_MIN_MAX
+
+/* Calls the function for the type in which C would compare `a` and `b`. So each argument is
+ * evaluated once, and may read a clock or consume input. */
+#define CALL_BY_TYPE(f, a, b)                                                                      \
+    _Generic(1 ? +(a) : +(b),                                                                      \
+        int: f##_int,                                                                              \
+        unsigned: f##_unsigned,                                                                    \
+        long: f##_long,                                                                            \
+        unsigned long: f##_unsigned_long,                                                          \
+        long long: f##_long_long,                                                                  \
+        unsigned long long: f##_unsigned_long_long,                                                \
+        double: f##_double)(a, b)
+#define MIN(a, b) CALL_BY_TYPE(min_of, a, b)
+#define MAX(a, b) CALL_BY_TYPE(max_of, a, b)

@@ -67,7 +67,7 @@ static bool save_item(struct diff *diff, const struct layer_item *item, struct b
             keep_next(diff);
             return true;
         }
-        keys = MAX(keys, diff->known[diff->passed].keys);
+        keys = (uint8_t)MAX(keys, diff->known[diff->passed].keys);
         diff->passed++;
     }
     diff->changed += keys;

@@ -166,6 +166,20 @@ static void test_only_characters_that_can_be_shown_stay(void **state)
     }
 }
 
+/* Their arguments may read a clock or consume input. */
+static void test_min_and_max_evaluate_each_argument_once(void **state)
+{
+    uint64_t calls = 0;
+
+    (void)state;
+    assert_int_equal(MIN(++calls, UINT64_MAX), 1);
+    assert_int_equal(MIN(UINT64_MAX, ++calls), 2);
+    assert_int_equal(MAX(++calls, 0U), 3);
+    assert_int_equal(MAX(0U, ++calls), 4);
+    assert_int_equal(calls, 4);
+    assert_true(MIN(-1, 1) == -1 && MAX(0.25, 0.5) == 0.5);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -179,6 +193,7 @@ int main(void)
         cmocka_unit_test(test_a_reader_fails_at_the_end_and_stays_failed),
         cmocka_unit_test(test_a_reader_gives_views_into_its_input),
         cmocka_unit_test(test_only_characters_that_can_be_shown_stay),
+        cmocka_unit_test(test_min_and_max_evaluate_each_argument_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
