@@ -30,7 +30,7 @@ from harness.writers import Writer, check_present
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(3600)]
 
 FOLDER = ROOT / 'deploy/kubernetes'
-IMAGE = 'registry.example/shoal:1'
+IMAGE, NEXT_IMAGE = 'registry.example/shoal:1', 'registry.example/shoal:2'
 FIRST = ['shoal-0', 'shoal-1', 'shoal-2']
 MACHINES = 'aaaabbcc'  # their zones
 STEP_S = 240
@@ -180,7 +180,7 @@ def running_site():
         else:
             run('docker', 'build', '-f', ROOT / 'deploy/Dockerfile', '--build-arg=BUILD_PGO=no', '-t', IMAGE,
                 ROOT, timeout=1800)
-        stack.callback(run, 'docker', 'rmi', IMAGE, check=False)
+        stack.callback(run, 'docker', 'rmi', IMAGE, NEXT_IMAGE, check=False)
         plane = stack.enter_context(ControlPlane(directory, programs))
         print(f'Kubernetes {plane.call("GET", "/version")["gitVersion"]}')
         for number, zone in enumerate(MACHINES):
@@ -246,6 +246,23 @@ def test_a_rolling_update_under_load_waits_until_each_node_has_caught_up(site):
         site.follow('Updates')
     assert stopped == FIRST[::-1], stopped
     site.shell('kubectl -n shoal exec -i shoal-0 -- shoal drop missed <ops.token')
+
+
+def test_an_upgrade_restarts_each_pod_once(site):
+    stopped = []
+    run('docker', 'tag', IMAGE, NEXT_IMAGE)
+    with site.writing(), site.runner.hooks(before_stop=lambda pod: stopped.append(pod.name)):
+        site.follow('Upgrading')
+    assert stopped == FIRST[::-1], stopped
+    assert {pod.spec['containers'][0]['image'] for pod in site.runner.pods.values()} == {NEXT_IMAGE}
+
+
+def test_all_pods_stop_before_one_starts_for_an_upgrade_from_an_old_release(site):
+    events = []
+    with site.runner.hooks(lambda _: events.append('start'), lambda _: events.append('stop')):
+        site.follow('Upgrading from a release before 0.15')
+    assert events == ['stop'] * 3 + ['start'] * 3, events
+    site.check_nothing_lost()
 
 
 def test_only_one_pod_is_evicted_at_a_time(site):
