@@ -515,9 +515,9 @@ func (r *request) runBatch(m *method, members []*member) {
 	if err == nil && results.len() != len(members) {
 		err = malformed()
 	}
-	if err != nil { // The batch has had all its attempts, unless its node was too old for it.
+	if err != nil { // The batch has had all its attempts.
 		for _, each := range members {
-			each.err, each.mayApply, each.alone = err, r.mayApply, err.Code == "unknown_method"
+			each.err, each.mayApply, each.alone = err, r.mayApply, false
 		}
 		return
 	}

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package shoal is the client of Shoal, a replicated key-value store that stays available while
-// nodes fail. It needs only the standard library, and nodes of release 0.7 or later.
+// nodes fail. It needs only the standard library, and nodes of release 0.15 or later.
 //
 //	db, err := shoal.Open("shoal://127.0.0.1:7401")
 //	if err != nil { ... }

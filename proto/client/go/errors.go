@@ -203,13 +203,6 @@ const detailsMax = 64
 func parseError(v value) *Error {
 	var p parser
 	e := &Error{Code: p.text(v.at(0)), Message: p.text(v.at(1)), Details: map[string]any{}}
-	if e.Message == "option 'registers' has no meaning for scan" {
-		e.Message = "the node is too old for scans of registers: upgrade all nodes to Shoal 0.10 or later"
-	} else if e.Message == "option 'registers' has no meaning for follow" {
-		e.Message = "the node is too old to follow registers: upgrade all nodes to Shoal 0.14 or later"
-	} else if e.Message == "option 'query' is unknown" {
-		e.Message = "the node is too old for queries: upgrade all nodes to Shoal 0.14 or later"
-	}
 	v.at(2).pairs(func(name []byte, detail value) {
 		switch k := detail.kind(); {
 		case len(e.Details) == detailsMax:

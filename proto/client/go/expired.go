@@ -27,7 +27,7 @@ func (c *Client) reportExpired() {
 	defer c.mu.Unlock()
 	for range c.conns {
 		c.toldOfExpired = (c.toldOfExpired + 1) % len(c.conns)
-		if k := c.conns[c.toldOfExpired]; k.verified && !k.lost && k.takesExpiredCalls {
+		if k := c.conns[c.toldOfExpired]; k.verified && !k.lost {
 			k.post("ping", &o, now(), func(value, *Error, moment) {})
 			return
 		}

@@ -109,8 +109,6 @@ func (b *Bucket) Follow(ctx context.Context, opts ...Option) *Iterator[ChangeBat
 // Follow is [Bucket.Follow] for registers, and takes the same options except for Consistency. Each change
 // is as reliable as a get, and a register's version never goes back. Every write comes as a change, also
 // one that only renews the expiry, and a version can come twice.
-//
-// It needs Shoal 0.14 on all nodes.
 func (g *Registers) Follow(ctx context.Context, opts ...Option) *Iterator[ChangeBatch[RegisterChange]] {
 	r, err := g.request(ctx, "Registers.Follow", opts, forFollow)
 	r.options.put(optRegisters, 1)

@@ -5,7 +5,6 @@ package shoal
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync/atomic"
 	"testing"
 )
@@ -22,16 +21,6 @@ func TestADeclarationThatEndsUndecidedMayStillApply(t *testing.T) {
 	})
 	if err := c.DeclareIndex(ctx, "b", "f"); !errors.Is(err, context.Canceled) || !errors.Is(err, ErrMayApply) {
 		t.Errorf("got the error %v after %d rounds", err, rounds.Load())
-	}
-}
-
-func TestAQueryNamesTheReleaseThatItNeeds(t *testing.T) {
-	c := startMock(t, nil, func(call heard) {
-		call.reply("\x93\xabbad_request\xb9option 'query' is unknown\x80\xc0")
-	})
-	it := c.Bucket("b").Scan(context.Background(), OrderBy("f"))
-	if it.Next() || it.Err() == nil || !strings.Contains(it.Err().Error(), "0.14") {
-		t.Errorf("got the error %v", it.Err())
 	}
 }
 

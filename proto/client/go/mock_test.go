@@ -43,7 +43,7 @@ func startMock(t *testing.T, link func(net.Conn) io.Reader, serve func(heard)) *
 	t.Cleanup(func() { listener.Close() })
 	address := listener.Addr().String()
 	upkeep := appendBytes([]byte("\x8a\xaacluster_id\xa1c\xa6region\xa1r\xa7version\x01\xa6digest\x01"+
-		"\xa7methods\x92\xa8get_many\xa8put_many"+
+		"\xa7methods\x91\xafregister_commit"+
 		"\xa4seed\xb00123456789abcdef\xaapartitions\x01\xabowner_count\x01\xa6owners\xa2\x00\x00"+
 		"\xa7members\x91\x81\xa7address"), address)
 	go func() {

@@ -13,7 +13,7 @@ import (
 )
 
 // Commit applies all ops at one moment, or none of them. Each op is for another register, of any bucket.
-// The nodes set the limits, which are 100 ops and 4 MiB in Shoal 0.15; beyond them, Commit fails with
+// The nodes set the limits, which are 100 ops and 4 MiB; beyond them, Commit fails with
 // [ErrTooLarge]. Without ops, it succeeds and makes no request.
 //
 // If a condition or a bound does not hold, Commit fails with [ErrConflict], and [ConflictIndex] tells the
@@ -24,7 +24,7 @@ import (
 // [ErrMayApply], either all ops are applied or none. Commit takes [Timeout], [RequestID] and [Retry]. To
 // repeat it yourself, send the same ops with the same RequestID, which here implies Retry.
 //
-// All nodes must run Shoal 0.15 or later. Until they do, transactions fail with [ErrUnavailable].
+// Until every member has run Shoal 0.15 or later, transactions fail with [ErrUnavailable].
 func (c *Client) Commit(ctx context.Context, ops []Op, opts ...Option) error {
 	whole, err := c.transaction(ctx, "Client.Commit", opts, forAll|ofRepeat)
 	if err == nil {
@@ -42,7 +42,7 @@ func (c *Client) Commit(ctx context.Context, ops []Op, opts ...Option) error {
 }
 
 // Snapshot reads different registers at one moment. It returns what [Registers.Get] would for each name, in
-// the same order. The nodes set the limits, which are 100 names and 16 MiB of values in Shoal 0.15.
+// the same order. The nodes set the limits, which are 100 names and 16 MiB of values.
 // Snapshot takes [Timeout].
 func (c *Client) Snapshot(ctx context.Context, names []Name, opts ...Option) ([]Register, error) {
 	whole, err := c.transaction(ctx, "Client.Snapshot", opts, forAll)
@@ -264,14 +264,10 @@ func (e *Error) ofItem(noun string, index int) *Error {
 // transactionLimits are those that a node has told in its answer to hello.
 type transactionLimits struct{ items, bytes int }
 
-// checkTransaction keeps a transaction from a node that is too old for it, or whose limits it exceeds. Such
-// a node may close the connection without an answer, which would leave the outcome of a commit open.
-func (k *conn) checkTransaction(m *method, items value) (err *Error) {
+// checkTransaction keeps a transaction from a node whose limits it exceeds. Such a node may close the
+// connection without an answer, which would leave the outcome of a commit open.
+func (k *conn) checkTransaction(items value) (err *Error) {
 	switch limits := k.transactionLimits; {
-	case !contains(k.methods, m.name):
-		err = newError("refused", "%s is too old for transactions: upgrade all nodes to Shoal 0.15 or later",
-			k.node.label)
-		err.Details = map[string]any{"reason": "lacks_feature"}
 	case limits.items > 0 && items.len() > limits.items:
 		err = newError("too_large", "the transaction has %d registers, but the limit is %d", items.len(), limits.items)
 	case limits.bytes > 0 && len(items) > limits.bytes:

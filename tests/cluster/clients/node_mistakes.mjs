@@ -59,11 +59,6 @@ async function listedVersions() {
   const { version } = await registers.put('listed', 'k', 'old');
   const { value: entry } = await registers.list('listed').next();
   equal(entry, { bucket: Buffer.from('listed'), key: Buffer.from('k'), version });
-  await intercepting((method, params, caller) => { // an older node
-    if (method !== 'list' || params.at(-1).return_body) return false;
-    caller.resolve({ entries: [{ bucket: entry.bucket, key: entry.key }], cursor: null });
-    return true;
-  }, async () => equal((await registers.list('listed').next()).value, entry));
   await registers.put('listed', 'k', 'newer');
   await rejects(registers.delete('listed', 'k', { ifMatch: entry.version }), Conflict);
 }

@@ -99,8 +99,6 @@ const scenarios = {
       equal(asked, first);
     }
   },
-
-  old: () => rejects(db.add('b', 'k'), { code: 'unknown_method', mayApply: false }),
 };
 
 await scenarios[process.argv[2]]();

@@ -3,7 +3,7 @@
 import { deepStrictEqual as equal, ok, rejects } from 'node:assert/strict';
 import { Client } from '../../../proto/client/node/lib/client.js';
 
-const [address, name, crowd] = process.argv.slice(2);
+const [address, name] = process.argv.slice(2);
 const db = new Client(address, { timeoutMs: 30000 });
 const docs = db.bucket(name, { codec: JSON });
 
@@ -34,7 +34,7 @@ await aborted.next();
 await rejects(after(aborted, () => stop.abort(new RangeError())), RangeError);
 
 // More watches wait than a client has requests under way.
-const many = Array.from({ length: Number(crowd) }, () => docs.watch('crowd'));
+const many = Array.from({ length: 600 }, () => docs.watch('crowd'));
 await Promise.all(many.map((each) => each.next()));
 const woken = many.map((each) => each.next());
 await docs.put('crowd', 1);

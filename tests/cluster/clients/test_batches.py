@@ -198,15 +198,6 @@ def check_library(connect, name, proxies):
     with connect(addresses) as db:
         check_calls(db, name, proxies)
         check_repeats(db, name, proxies)
-    for proxy in proxies:  # as older nodes, which close the connection on so many values
-        proxy.hidden = ['methods']
-    forget(proxies)
-    with connect(addresses) as db:
-        db.put_many(name, [(key, 'older') for key in KEYS[:20]], overwrite=True)
-        assert values(db.get_many(name, KEYS[:20])) == [[b'older']] * 20
-    assert not heard(proxies, 'get_many') and not heard(proxies, 'put_many')
-    for proxy in proxies:
-        proxy.hidden = ()
 
 
 def check_repeated_keys(db, b):
@@ -275,9 +266,6 @@ def test_the_tool_uses_batches(cluster):
     assert [len(params[1]) for params in proxy.heard('get_many')] == [16, 32, 64]
     proxy.failing = {b'k2': ['unknown', 'lost', {}]}
     assert tool('get-many', 'b', 'k2', 'k3') == 'k2\tk2;v\nk3\tk3;v\n'
-    proxy.hidden = ['methods']
-    forget([proxy])
-    assert tool('get-many', 'b', 'k2') == 'k2\tk2;v\n' and not proxy.heard('get_many')
 
 
 def test_the_tool_repeats_the_keys_of_a_refused_batch(cluster):

@@ -140,13 +140,12 @@ class Case:
             assert claim == 'some_unsent'
             assert len(unsent) >= len(self.outcomes) / 4 and not unsent & set(numbers), self.outcomes
 
-    def check_deadline(self, name, has):
+    def check_deadline(self, name):
         asked_ms = clock_ms()
         self.request(name)
         options = self.nodes.options
-        assert ('deadline_ms' in options) == has, options
-        if has:  # the client knows the node's clock only to within a round trip
-            assert asked_ms < options['deadline_ms'] < clock_ms() + 2 * options['timeout_ms'], options
+        # The client knows the node's clock only to within a round trip.
+        assert asked_ms < options['deadline_ms'] < clock_ms() + 2 * options['timeout_ms'], options
 
     def rest(self):
         """Lets the connections become old and idle."""
@@ -187,8 +186,8 @@ class Case:
         elif words[0] == 'visits':
             seen = set()
             assert any(seen.update(self.request(first)) or seen >= set(words[1:]) for _ in range(VISITS_MAX))
-        elif words[0] in ('has', 'lacks'):
-            self.check_deadline(first, words[0] == 'has')
+        elif words[0] == 'has':
+            self.check_deadline(first)
         else:
             assert words[0] == 'only'
             self.check_only(*first.split('*'), set(words[1:]))

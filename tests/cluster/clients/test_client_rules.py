@@ -151,12 +151,12 @@ def test_a_late_attempt_removes_nothing_newer(cluster, connect, patient_clients)
             assert db.get('b', 'k', r=3).values == [b'newer']
 
 
-def test_a_listing_goes_on_past_an_older_node_and_a_dead_one(cluster, connect):
-    first, older, _ = behind_proxies(cluster)
+def test_a_listing_goes_on_past_a_node_that_refuses_and_a_dead_one(cluster, connect):
+    first, refusing, _ = behind_proxies(cluster)
     keys = sorted(b'\xff%d' % i for i in range(40))
     for bucket, key in ('other', keys[0]), ('b', 'k'), ('b', 'k'), *(('b', key) for key in keys):
         first.node.call('put', bucket, key, key, {'w': 3})
-    older.faults = {'list': ['unknown_method', 'older', {}]}
+    refusing.faults = {'list': ['unavailable', 'planted', {}]}
     with connect(first.address) as db:
         assert [(each.bucket, each.key, each.values)
                 for each in db.list(None, prefix='k', values=True)] == [(b'b', b'k', [b'k', b'k'])]
@@ -203,18 +203,14 @@ def test_troubled_nodes_are_avoided_and_errors_are_honest(cluster, connect, pati
         assert db.put('b', 'k', 'alone', overwrite=True, consistency='one').siblings == 1
 
 
-def test_timestamps_are_passed_on_but_not_to_older_nodes(cluster, connect):
+def test_timestamps_are_passed_on(cluster, connect):
     proxies = behind_proxies(cluster)
-    for hidden in (), ('clock_ms', 'cluster_id'):
-        for proxy in proxies:
-            proxy.hidden, proxy.requests = hidden, []
-        with connect(proxies[0].address) as db:
-            db.put('latest', 'k', 'v', overwrite=True)
-            db.delete('latest', 'k')
-        assert not any(proxy.heard('get') for proxy in proxies)
-        options, = (params[-1] for proxy in proxies for params in proxy.heard('delete'))
-        for name in 'after_us', 'sent_ms', 'deadline_ms':
-            assert name not in options if hidden else options[name] > 0, options
+    with connect(proxies[0].address) as db:
+        db.put('latest', 'k', 'v', overwrite=True)
+        db.delete('latest', 'k')
+    assert not any(proxy.heard('get') for proxy in proxies)
+    options, = (params[-1] for proxy in proxies for params in proxy.heard('delete'))
+    assert all(options[name] > 0 for name in ('after_us', 'sent_ms', 'deadline_ms')), options
     with connect(proxies[0].address, cluster_id='0' * 16) as db:
         fails('Unavailable', 'another cluster', db.get, 'b', 'k')
 

@@ -109,7 +109,7 @@ def test_calls_give_native_values_and_name_mistakes(cluster, patient_clients):
     play(cluster, 'calls', [node.address])
 
 
-def test_changes_go_to_the_first_owner_and_an_old_node_has_applied_none(cluster, patient_clients):
+def test_changes_go_to_the_first_owner(cluster, patient_clients):
     first, *others = proxies = behind_proxies(cluster)
     addresses = [proxy.address for proxy in proxies]
     with shoal.Client(addresses) as db:
@@ -120,10 +120,6 @@ def test_changes_go_to_the_first_owner_and_an_old_node_has_applied_none(cluster,
             db.add('b', 'k')
         assert not any(proxy.heard('change') for proxy in others)
         play(cluster, 'routes', addresses, first=first.address)
-        for proxy in proxies:
-            proxy.faults = {'change': ['unknown_method', 'as an old node says', {}]}
-        assert not fails('ShoalError', 'old node', db.add, 'b', 'k').may_apply
-        play(cluster, 'old', addresses)
 
 
 async def count_and_fill(addresses, victim):

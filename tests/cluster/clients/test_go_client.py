@@ -149,16 +149,6 @@ def test_transact_does_not_plan_again_after_a_commit_that_may_apply(cluster):
     assert len(proxy.heard('register_snapshot')) == len(proxy.heard('register_commit')) == 1
 
 
-def test_a_transaction_goes_only_to_a_node_that_lists_its_method(cluster):
-    proxy, = behind_proxies(cluster, 'a')
-    proxy.unlisted = 'register_commit', 'register_snapshot'
-    with opened(f'shoal://{proxy.address}?timeout_ms=30000') as way:
-        for call in 'commit', 'snapshot', 'transact':
-            outcome = way(call, 'b', 'k', {})
-            assert (outcome.code, way.may_apply) == ('refused', False) and '0.15' in outcome.message
-    assert not any(map(proxy.heard, proxy.unlisted))
-
-
 def test_nothing_is_lost_or_counted_twice_while_nodes_fail(cluster):
     def ask(line):
         print(line, file=service.stdin, flush=True)

@@ -78,7 +78,7 @@ def test_requests_go_to_the_first_owner_from_few_callers(cluster, patient_client
     proxies = behind_proxies(cluster)
     for proxy in proxies:
         proxy.faults = {'drop': WITHHOLD}
-        proxy.hidden = 'unix_ms',  # like older nodes, which tell the time only when they refuse an id
+        proxy.hidden = 'unix_ms',  # like nodes that doubt their clocks
     keys = ['k', 'sixsix', 'long' * 256, *map(str, range(9))]
     play('node_registers.mjs', 'routes', [proxy.address for proxy in proxies], keys=keys)
     for proxy in proxies:

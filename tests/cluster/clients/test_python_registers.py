@@ -120,18 +120,11 @@ def check_warnings(registers, b):
 
 
 def test_no_condition_is_dropped_in_silence(cluster):
-    proxy, = behind_proxies(cluster, 'a')
-
-    def as_an_older_node(result):
-        for entry in result.get('entries', ()):
-            if 'value' not in entry['values'][0]:
-                del entry['values']
-
-    with shoal.Client(proxy.address) as db, asyncio.Runner() as runner:
-        other = shoal.AsyncClient(proxy.address)
+    node, = cluster.start('a')
+    with shoal.Client(node.address) as db, asyncio.Runner() as runner:
+        other = shoal.AsyncClient(node.address)
         for registers in db.registers, Awaiting(runner, other.registers):
-            for proxy.edit in None, as_an_older_node:
-                check_versions_of_a_listing(registers, 'b')
+            check_versions_of_a_listing(registers, 'b')
             check_warnings(registers, 'b')
         runner.run(other.close())
         with warnings.catch_warnings():
@@ -169,7 +162,7 @@ def test_writes_use_few_callers_the_first_owner_and_the_time_of_the_cluster(clus
     proxies = behind_proxies(cluster)
     node = proxies[0].node
     for proxy in proxies:
-        proxy.hidden = 'unix_ms',  # like older nodes, which tell the time only when they refuse an id
+        proxy.hidden = 'unix_ms',  # like nodes that doubt their clocks
 
     def ids():
         return [params[-1]['request_id'] for proxy in proxies for params in proxy.heard('register_add')]

@@ -211,7 +211,7 @@ class InTurn:
 
 
 @pytest.mark.parametrize('kind', [shoal.Client, NodeClient])
-def test_a_query_outlasts_a_build_and_empty_pages_but_not_an_old_node(cluster, kind):
+def test_a_query_outlasts_a_build_and_empty_pages(cluster, kind):
     def empty_first_page(result):
         if 'entries' in result:
             proxy.edit = None
@@ -239,9 +239,6 @@ def test_a_query_outlasts_a_build_and_empty_pages_but_not_an_old_node(cluster, k
         with pytest.raises(Exception, match='a member is down') as after_lost_answer:
             db.drop_index('b', 'n')
         assert after_lost_answer.value.may_apply
-        proxy.unknown = ['query']
-        with pytest.raises(Exception, match='too old for queries'):
-            list(db.scan('b', order_by='n'))
 
 
 # Each program gets a key, queries, and gets five more keys, which a window of two would hold back.

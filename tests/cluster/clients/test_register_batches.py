@@ -187,16 +187,6 @@ def check_library(connect, name, proxies):
     with connect(addresses) as db:
         check_calls(db.registers, name, proxies)
         check_repeats(db.registers, name, proxies)
-    for proxy in proxies:
-        proxy.unlisted = 'register_get_many', 'register_put_many', 'register_delete_many'
-    forget(proxies)
-    with connect(addresses) as db:
-        db.registers.put_many(name, [(key, 'older') for key in KEYS[:20]])
-        db.registers.delete_many(name, KEYS[:1])
-        assert values(db.registers.get_many(name, KEYS[:20])) == [None] + [b'older'] * 19
-    assert not any(heard(proxies, method) for method in proxies[0].unlisted)
-    for proxy in proxies:
-        proxy.unlisted = ()
 
 
 def test_python_splits_and_repeats_batches_of_registers(cluster, patient_clients):
@@ -253,7 +243,3 @@ def test_libshoal_and_the_tool_use_batches_of_registers(cluster):
     assert json.loads(tool('get-many', 'b', 'k1', '--registers', '--json'))['version'] > 0
     tool('get-many', 'b', 'k1', '--registers', '--r', 1, code=2)
     assert not any(proxy.heard(f'register_{method}') for method in ('get', 'put', 'delete'))
-
-    proxy.unlisted = 'register_get_many', 'register_put_many', 'register_delete_many'
-    forget([proxy])
-    assert tool('get-many', 'b', 'k1', '--registers') == 'k1\tk1\n' and not proxy.heard('register_get_many')

@@ -15,9 +15,8 @@ from datetime import timedelta
 
 import pytest
 
-from harness import last_release
 from harness.client_rules import CLIENTS, behind_proxies, execute, fails
-from harness.cluster import SLOW_S, Skipped, patiently, wait_until, wait_voting
+from harness.cluster import SLOW_S, patiently, wait_until, wait_voting
 from harness.node_client import PACKAGE, install_tools
 from harness.python_client import HOUR_MS, Awaiting, first_owner, shoal
 
@@ -288,46 +287,3 @@ def test_a_plan_does_not_run_again_after_a_commit_that_may_apply(cluster, librar
     proxy.faults['register_commit'] = ['timeout', 'too late', {}]
     with library([proxy]) as transfers:
         assert transfers('transact') == [dict(code='timeout', message='too late', may_apply=True, plans=1)]
-
-
-@each_library
-def test_only_a_node_that_lists_the_methods_gets_them(cluster, library):
-    """Then the node is upgraded, and its old connection ends without notice, as on a new machine."""
-    proxy, = behind_proxies(cluster, 'a')
-    proxy.unlisted = 'register_commit', 'register_snapshot'
-    with library([proxy]) as transfers:
-        for how in 'commit', 'transact':
-            outcome, = transfers(how)
-            assert (outcome['code'], outcome['may_apply']) == ('refused', False)
-            assert f'{proxy.address} is too old' in outcome['message']
-        assert not any(map(proxy.heard, proxy.unlisted))
-        proxy.unlisted, proxy.drops = (), 1
-        assert codes(transfers('commit')) == ['ok']
-
-
-@pytest.mark.upgrade
-@pytest.mark.old_releases
-@each_library
-def test_transactions_wait_for_the_last_node_of_0_14(cluster, library):
-    tree = last_release.built(os.environ['BUILD'], last_release.V0_14)
-    if not tree:
-        raise Skipped("git's history with 0.14 is missing")
-    nodes = cluster.add_group('ab', loops=1)
-    new_program = nodes[0].program
-    for node in nodes:
-        node.program = tree / 'build' / last_release.SHOALD
-        node.start()
-    with library(nodes) as transfers:
-        for node in nodes:
-            wait_voting(nodes)
-            for outcome in transfers('commit', 'transact', padding=1 << 20):
-                assert (outcome['code'], outcome['may_apply']) == ('refused', False), outcome
-                assert 'transactions' in outcome['message']
-            node.stop()
-            node.program = new_program
-            node.start()
-        wait_voting(nodes)
-        wait_until('all have the feature',
-                   lambda: all('transactions' in node.call('hello')['features'] for node in nodes))
-        assert codes(transfers('commit', 'transact', padding=1 << 20)) == ['ok', 'ok']
-    assert balances(nodes[0]) == [-2, 2]

@@ -15,7 +15,7 @@ from harness.client_rules import execute, fails
 from harness.cluster import SLOW_S, TOOL, environment, free_port, shoal as tool, wait_until
 from harness.proxy import Proxy
 from harness.python_client import shoal
-from harness.waiting import metric, wait_for_waiters
+from harness.waiting import wait_for_waiters
 
 SCENARIO = pathlib.Path(__file__).with_name('node_watch.mjs')
 
@@ -69,12 +69,6 @@ def check_python(address, name):
         db.lock(name, 'lock').acquire().release()
 
 
-def check_all(node, proxy, name, crowd):
-    check_tool(node, proxy.address, f'{name}-tool')
-    check_python(proxy.address, f'{name}-python')
-    execute('.', 'node', SCENARIO, proxy.address, f'{name}-js', crowd)
-
-
 def check_crowds(node):
     """More requests wait than a client has under way, and others still get through."""
     async def tasks():
@@ -123,21 +117,19 @@ def check_interruptions(node, proxy):
 
 
 @pytest.mark.nightly
-def test_watches_and_locks_wait_at_new_nodes_and_poll_old_ones(cluster, patient_clients):
+def test_watches_and_locks_wait_instead_of_polling(cluster, patient_clients):
     port = free_port()
     node, = cluster.start('a', advertise_client=f'127.0.0.1:{port}', listen_admin=f'127.0.0.1:{free_port()}')
     proxy = Proxy(node, port=port)
-    check_all(node, proxy, 'new', '600')
-    for name in b'new-tool', b'new-python', b'new-js':
+    check_tool(node, proxy.address, 'tool')
+    check_python(proxy.address, 'python')
+    execute('.', 'node', SCENARIO, proxy.address, 'js')
+    for name in b'tool', b'python', b'js':
         asked = [params for method, params in proxy.requests if method.startswith('register_')
                  and params[0] == name and params[1] in (b'k', b'lock')]
         assert len(asked) < 20, f'{name} polls'
     check_crowds(node)
     check_interruptions(node, proxy)
-
-    proxy.hidden, waits = ['limits'], metric(node, 'shoal_waits_total')
-    check_all(node, proxy, 'old', '3')
-    assert metric(node, 'shoal_waits_total') == waits
 
 
 def test_a_watch_outlasts_its_nodes(cluster):

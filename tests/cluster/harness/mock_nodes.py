@@ -12,10 +12,10 @@ import msgpack
 
 ZONES = {'a': 'x', 'b': 'y', 'c': 'z', 'd': 'x'}
 UPKEEP = 'hello', 'ping', 'layout'
-METHODS = [*UPKEEP, 'get', 'put', 'change', 'scan', 'register_put', 'get_many', 'put_many']
+METHODS = [*UPKEEP, 'get', 'put', 'change', 'scan', 'register_put', 'register_commit', 'get_many', 'put_many']
 UNFIT = {'unfit': 'disk_full', 'cut_off': 'cut_off', 'broken_link': 'broken_link', 'stranded': 'cut_off',
          'full': 'disk_full'}
-STATES = {'well', 'slow', 'stuttering', 'busy', 'far', 'sleepy', 'refusing', 'down', 'narrow', 'older',
+STATES = {'well', 'slow', 'stuttering', 'busy', 'far', 'sleepy', 'refusing', 'down', 'narrow',
           'overloaded', 'silent', 'sluggish', 'starting', 'stalled', *UNFIT}
 REFUSALS = {'refusing': 'unavailable', 'full': 'disk_full', 'overloaded': 'overloaded',
             'starting': 'not_ready'}
@@ -173,8 +173,7 @@ class MockNodes:
         digest = 2 if self.states[name] == 'stranded' else 1
         if method == 'hello':
             return {'cluster_id': '1' * 16, 'region': 'default', 'regions': ['default'], 'methods': METHODS,
-                    'limits': {'wait_ms': 60000}, 'defaults': {'buckets': {}}, 'clock_ms': clock_ms(),
-                    **({} if self.states[name] == 'older' else {'read_deadlines': True})}
+                    'limits': {'wait_ms': 60000}, 'defaults': {'buckets': {}}, 'clock_ms': clock_ms()}
         if method == 'layout':
             members, owners = (name, b'\0\0') if digest == 2 else (ZONES, b'\0\0\0\1\0\2')
             return {'region': 'default', 'version': 1, 'digest': digest, 'seed': bytes(16),

@@ -125,7 +125,7 @@ export function typedOf(answer) {
   return counted({
     type: answer.type,
     value: valueOf(answer),
-    // Nodes before 0.4 give no context for a large map, so a single byte stands in. Nodes refuse it, which is
+    // A key that is far beyond the limits has no context, so a single byte stands in. Nodes refuse it, which is
     // better than an empty context that silently removes nothing.
     context: answer.context ?? Buffer.alloc(answer.type ? 1 : 0),
     others: [...answer.others],

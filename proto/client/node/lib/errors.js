@@ -42,15 +42,7 @@ const CLASSES = new Map(Object.entries({
 
 /** @param {string} code @param {string} message @param {Record<string, unknown>} [details] */
 export function errorOf(code, message, details) {
-  if (code === 'bad_request' && message === "option 'consistency' is unknown") { // from a node before 0.7
-    message = 'the node is too old for consistency levels: upgrade all nodes to Shoal 0.7 or later';
-  } else if (code === 'bad_request' && message === "option 'registers' has no meaning for scan") {
-    message = 'the node is too old for scans of registers: upgrade all nodes to Shoal 0.10 or later';
-  } else if (code === 'bad_request' && message === "option 'query' is unknown") {
-    message = 'the node is too old for queries: upgrade all nodes to Shoal 0.14 or later';
-  } else if (code === 'bad_request' && message === "option 'registers' has no meaning for follow") {
-    message = 'the node is too old to follow registers: upgrade all nodes to Shoal 0.14 or later';
-  } else if (details?.reason === 'no_index') { // The node writes the declaration as for Python.
+  if (details?.reason === 'no_index') { // The node writes the declaration as for Python.
     message = message.replace(/declare_index\(('(?:\\.|[^'\\])*'), (.*')\)/, 'declareIndex($1, [$2])');
   }
   return new (CLASSES.get(code) ?? ShoalError)(code, message, details);

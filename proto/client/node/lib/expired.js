@@ -24,7 +24,7 @@ export class ExpiredCalls {
 
   /** The nodes take turns, so that each one's status shows the trouble soon. */
   #report() {
-    const listeners = [...this.#nodes()].filter(({ connection }) => connection?.takesExpiredCalls);
+    const listeners = [...this.#nodes()].filter(({ connection }) => connection?.onLost);
     listeners[this.#reports++ % listeners.length]?.connection?.call('ping', [{ expired_calls: this.#count }]).catch(() => {});
     this.#count = 0;
   }

@@ -12,7 +12,7 @@ import { errorOf } from './errors.js';
 /** @import { Options } from './options.js' */
 
 const OF_LEVEL = ['n', 'r', 'w', 'pr', 'pw']; // the quorums that a level replaces
-const OLDER_WORDS = new Map([['local_one', 'one'], ['local_quorum', 'quorum']]); // for nodes before 0.3
+const SYNONYMS = new Map([['local_one', 'one'], ['local_quorum', 'quorum']]); // in `r` and `w`
 /** The quorums of each level: its `r` or `w`, and its `pr` or `pw`. @type {Record<string, (number | string)[]>} */
 const LEVELS = {
   any: [1, 0], one: [1, 1], two: [2, 2], three: [3, 3], quorum: ['global_quorum', 'quorum'],
@@ -46,7 +46,7 @@ export function toLevel(given) {
 export function toQuorum(name, text) {
   if (/^\d{1,9}$/.test(text)) return Number(text);
   const word = text.toLowerCase();
-  return name === 'r' || name === 'w' ? OLDER_WORDS.get(word) ?? word : word;
+  return name === 'r' || name === 'w' ? SYNONYMS.get(word) ?? word : word;
 }
 
 /** @param {unknown} level as the caller gave it @param {Options} options */

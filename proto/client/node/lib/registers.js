@@ -170,17 +170,13 @@ export class Registers {
     const name = bucket === null ? null : toBytes('bucket', bucket, 1, 255);
     const { values = false, ...sent } = protocolOptions('register_list', options);
     const warnIfIncomplete = incompleteWarner();
-    let bodies = values;
-    // A node before 0.4 tells versions only with the values.
-    const entries = (/** @type {Answer} */ page) => bodies || page.entries.every((/** @type {Answer} */ each) => each.values)
-      ? page.entries.map((/** @type {Answer} */ each) => entryOf(each, values)) : undefined;
+    const entries = (/** @type {Answer} */ page) => page.entries.map((/** @type {Answer} */ each) => entryOf(each, values));
     for (let cursor = Buffer.alloc(0); cursor !== null;) {
-      const page = await this.#request(null, { ...sent, return_body: bodies, registers: true, cursor })
+      const page = await this.#request(null, { ...sent, return_body: values, registers: true, cursor })
         .page('list', name, entries);
       warnIfIncomplete(page);
-      if (page.result) cursor = page.cursor;
-      else bodies = true;
-      yield* page.result ?? [];
+      cursor = page.cursor;
+      yield* page.result;
     }
   }
 

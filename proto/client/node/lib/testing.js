@@ -44,10 +44,7 @@ async function clear(address) {
   try {
     for (const bucket of await bucketsOf(db.list(null, { r: 'all' }))) await db.drop(bucket, { r: 'all', w: 'all' });
     for (const bucket of await bucketsOf(db.registers.list(null))) await db.registers.drop(bucket);
-    const indexes = await db.indexes().catch((error) => {
-      if (error.code !== 'unknown_method') throw error; // from a node before 0.14
-      return [];
-    });
+    const indexes = await db.indexes();
     for (const { bucket, fields } of indexes.slice(INDEXES_KEPT, -INDEXES_KEPT)) await db.dropIndex(bucket, fields);
   } finally {
     db.close();

@@ -37,12 +37,8 @@ function homeOf(items) {
   return [bucket, key];
 }
 
-/** Why the node's hello rules the transaction out, if it does. @param {Connection} connection @param {string} method @param {Item[]} items */
-function obstacleAt({ node, methods, limits }, method, items) {
-  if (!methods.includes(method)) {
-    return errorOf('refused', `${node.label} is too old for transactions: upgrade all nodes to Shoal 0.15 or later`,
-      { reason: 'lacks_feature' });
-  }
+/** Why the node's limits rule the transaction out, if they do. @param {Connection} connection @param {Item[]} items */
+function obstacleAt({ limits }, items) {
   const bytes = items.reduce((sum, { bucket, key, put }) => sum + bucket.length + key.length + (put?.length ?? 0), 0);
   for (const [unit, amount] of Object.entries({ items: items.length, bytes })) {
     const limit = limits[`transaction_${unit}`];
@@ -180,7 +176,7 @@ export class Transactions {
       throw new TypeError('a bucket handle belongs to another client');
     }
     const items = ops.map(({ item }) => item);
-    return this.#request(options).transaction(homeOf(items), (connection) => obstacleAt(connection, method, items))
+    return this.#request(options).transaction(homeOf(items), (connection) => obstacleAt(connection, items))
       .register(method, [items], resultOf, method === 'register_commit' ? new RegisterWrite(this.#callers) : undefined);
   }
 }

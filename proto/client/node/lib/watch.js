@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follows a key or a register by gets that wait for a change. On a node before 0.3 it polls.
+// Follows a key or a register by gets that wait for a change.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isDeepStrictEqual } from 'node:util';
 import { now } from './clock.js';
 import { asShoalError, errorOf, isTemporary, warn } from './errors.js';
 import { backoffMs } from './schedule.js';
@@ -14,7 +13,6 @@ import { backoffMs } from './schedule.js';
 
 const WAIT_MS = 30_000;
 const OUTDATED = ['stale', 'context_expired'];
-const CONTENT = ['values', 'type', 'value', 'elements', 'fields', 'counters'];
 
 /** Ends early with the signal. @param {number} ms @param {AbortSignal} [signal] */
 export async function pause(ms, signal) {
@@ -28,11 +26,6 @@ export class Watch {
   #ask;
   #method;
   #version;
-  /**
-   * The content of the last answer, to detect changes on nodes that report no version.
-   * @type {unknown[] | undefined}
-   */
-  #content;
   /** @type {Buffer | undefined} */
   #context;
 
@@ -68,8 +61,7 @@ export class Watch {
           this.#context = undefined;
           continue;
         }
-        const first = this.#version === undefined && !this.#content;
-        if (first || !isTemporary(error) || now() >= until) throw error;
+        if (this.#version === undefined || !isTemporary(error) || now() >= until) throw error;
         this.#report(error);
         pauseMs += Number(error.details.retry_after_ms ?? 0);
       }
@@ -86,14 +78,9 @@ export class Watch {
 
   /** @param {Answer} answer */
   #differs(answer) {
-    const version = answer.version === undefined ? undefined : BigInt(answer.version);
-    // The caller may change the arrays that it was given.
-    const content = CONTENT.map((name) => Array.isArray(answer[name]) ? [...answer[name]] : answer[name]);
-    const differs = version === undefined || this.#version === undefined
-      ? !isDeepStrictEqual(content, this.#content)
-      : version !== this.#version;
-    [this.#version, this.#content, this.#context] = [version, content, answer.context ?? undefined];
-    return differs;
+    const known = this.#version;
+    [this.#version, this.#context] = [BigInt(answer.version), answer.context ?? undefined];
+    return this.#version !== known;
   }
 }
 

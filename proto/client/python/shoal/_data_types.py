@@ -18,10 +18,9 @@ from ._typing import Self
 
 _ITEMS_MAX = 8192
 _BYTES_MAX = 8 << 20  # of any request; the nodes check the limits of the key itself
-# Nodes before 0.4 give no context for a large map, so this one stands in. Nodes refuse it, which is better
+# A key that is far beyond the limits has no context, so this one stands in. Nodes refuse it, which is better
 # than an empty context that silently removes nothing.
 _NO_CONTEXT = b'\0'
-_FINAL = 'refused', 'unknown_method'  # these errors last until all members are upgraded
 
 T = TypeVar('T')
 
@@ -96,13 +95,8 @@ class TypedRequest(Request):
                 del options['retry']
         return method, params
 
-    def refused(self, error: ShoalError) -> None:
-        super().refused(error)
-        if self.writes and error.code == 'unknown_method':
-            self.may_apply = self._retry
-
     def repeats(self, node: Node, error: ShoalError, now: float) -> bool:
-        if self.writes and error.code in _FINAL:
+        if self.writes and error.code == 'refused':  # it lasts until all members are upgraded
             return False
         return super().repeats(node, error, now) and not (self._increments and self.may_apply)
 
@@ -118,7 +112,7 @@ class TypedRequest(Request):
         if parts.get('remove'):
             if 'context' not in self._options:
                 seen = yield from self._read_first(key, read)
-                if seen['context'] or not seen['sizes']:  # nodes before 0.4 give none for a large map
+                if seen['context'] or not seen['sizes']:  # a key that is far beyond the limits has none
                     self._options['context'] = seen['context'] or None
             if self._options.get('context', True) is None:  # it covers nothing, but the node would read again
                 del parts['remove']

@@ -14,7 +14,7 @@ from ._errors import error_of
 from ._layout import Layout
 
 OF_LEVEL = 'n', 'r', 'w', 'pr', 'pw'  # the quorums that a level replaces
-_OLDER_WORDS = {'local_one': 'one', 'local_quorum': 'quorum'}  # for nodes before 0.3
+_SYNONYMS = {'local_one': 'one', 'local_quorum': 'quorum'}  # in `r` and `w`
 # The quorums of each level: its `r` or `w`, and its `pr` or `pw`.
 _LEVELS: dict[str, tuple[int | str, int | str]] = {
     'any': (1, 0), 'one': (1, 1), 'two': (2, 2), 'three': (3, 3), 'quorum': ('global_quorum', 'quorum'),
@@ -42,7 +42,7 @@ def to_quorum(name: str, text: str) -> int | str:
     word = text.lower()
     if word.isascii() and word.isdigit() and len(word) < 10:
         return int(word)
-    return _OLDER_WORDS.get(word, word) if name in ('r', 'w') else word
+    return _SYNONYMS.get(word, word) if name in ('r', 'w') else word
 
 
 def check_level(options: Mapping[str, object]) -> None:

@@ -1,9 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Follows a key or a register by gets that wait for a change, for both clients. Where a get does not
-wait, as on a node before 0.3, it polls."""
+"""Follows a key or a register by gets that wait for a change, for both clients."""
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
-from copy import copy
 from typing import Any, TypeVar
 
 from ._base import BaseClient
@@ -23,14 +21,6 @@ _WAIT_S = 30
 _OUTDATED = 'stale', 'context_expired'
 
 
-def _content(state: State) -> object:
-    """Returns what is compared to detect a change. It is a copy, because the caller may modify the state that
-    it was given."""
-    if isinstance(state, Register):
-        return state.version
-    return (state.type, copy(state.value)) if isinstance(state, Typed) else tuple(state.values)
-
-
 class Watch:
     def __init__(self, get: Callable[[Options], Request], version: int | None = None,
                  report: Report = lambda _: None) -> None:
@@ -38,8 +28,7 @@ class Watch:
         outage begins, and None at its end."""
         self._get, self._report = get, report
         self._cut_off = False
-        self._version = version
-        self._content: object = version  # None: nothing was read yet
+        self._version = version  # None: nothing was read yet
         self._context = b''
 
     def next(self, until: float) -> Steps[State | None]:
@@ -54,7 +43,7 @@ class Watch:
                 if self._context and error.code in _OUTDATED:
                     self._context = b''
                     continue
-                if self._content is None or not is_temporary(error) or now() >= until:
+                if self._version is None or not is_temporary(error) or now() >= until:
                     raise
                 if not self._cut_off:
                     self._cut_off = True
@@ -72,15 +61,10 @@ class Watch:
             yield max(min(pause, until - now()), 0)
 
     def _differs(self, state: State, request: Request) -> bool:
-        content = _content(state)
         if not isinstance(state, Register):
             self._context = state.context
-        if self._version is None or request.version is None:
-            differs = content != self._content
-        else:
-            differs = request.version != self._version
-        self._version, self._content = request.version, content
-        return differs
+        known, self._version = self._version, request.version
+        return known != self._version
 
 
 class AsyncCalls(AsyncIterator[T]):

@@ -5,7 +5,6 @@ import shutil
 import socket
 import subprocess
 
-from ._errors import ShoalError
 from ._sync import Client
 from ._typing import Self
 
@@ -68,13 +67,7 @@ class Throwaway:
                 db.drop(bucket, r='all', w='all')
             for bucket in {register.bucket for register in db.registers.list()}:
                 db.registers.drop(bucket)
-            try:
-                indexes = db.indexes()
-            except ShoalError as error:
-                if error.code != 'unknown_method':  # from a node before 0.14
-                    raise
-                return
-            for index in indexes[_INDEXES_KEPT:-_INDEXES_KEPT]:
+            for index in db.indexes()[_INDEXES_KEPT:-_INDEXES_KEPT]:
                 db.drop_index(index.bucket, *index.fields)
 
     def stop(self) -> None:

@@ -12,22 +12,21 @@ export const BATCH_BYTES_MAX = 256 << 10;
 const ELEMENT_BYTES_MAX = 64 << 10;
 // The most by which timeouts within a batch may differ, because a batch waits for its slowest key.
 const TIMEOUTS_APART_MS = 100;
+const BATCHED_METHODS = new Set(['get', 'put', 'delete', 'register_get', 'register_put', 'register_delete']);
 
 export class Gatherer {
   /** @type {Batch | undefined} */
   #batch;
-  #methods;
   #send;
 
-  /** @param {string[]} methods of the node @param {Send} send */
-  constructor(methods, send) {
-    this.#methods = new Set(methods.filter((name) => name.endsWith('_many')).map((name) => name.replace('_many', '')));
+  /** @param {Send} send */
+  constructor(send) {
     this.#send = send;
   }
 
   /** @param {string} method */
   takes(method) {
-    return this.#methods.has(method);
+    return BATCHED_METHODS.has(method);
   }
 
   /** Takes the parameters of a single request. @param {string} method @param {any[]} params @param {Caller} caller */

@@ -153,17 +153,8 @@ export class Follower {
     const waits = this.#caughtUp && !this.#cutOff; // The end of an outage should show at once.
     const leftMs = Math.min(Math.max(this.#changedAt + waitMs - now(), 0), WAIT_MS);
     const options = { ...this.#options, cursor: this.#cursor, limit: this.#pace.limit };
-    try {
-      return /** @type {Answer} */ (
-        await this.#host.request(null, options).inBucket(this.#bucket).wait('follow', waits ? leftMs : 0, 0n, signal));
-    } catch (error) {
-      const { details, message } = asShoalError(error);
-      // A node of 0.6 rejects such a cursor as `bad_cursor`, and only its message says why.
-      const isTooOld = this.#cursor === NOW || (this.#fromNow && message.includes('a later version'));
-      if (!isTooOld || details.reason !== 'bad_cursor') throw error;
-      throw errorOf('bad_request', "'fromNow' needs Shoal 0.7 on all members; upgrade them, and then try again",
-        { reason: 'lacks_feature' });
-    }
+    return /** @type {Answer} */ (
+      await this.#host.request(null, options).inBucket(this.#bucket).wait('follow', waits ? leftMs : 0, 0n, signal));
   }
 
   /** @param {Answer} page */

@@ -37,7 +37,7 @@ class _Batch(RegisterRequest):
     indexes: Sequence[int]  # the positions of its keys in the whole request
 
     def send(self, bucket: bytes, first_key: bytes, indexes: Sequence[int], elements: list[Any]) -> Self:
-        self.needs, self.indexes, self._key = self.method, indexes, (bucket, first_key)
+        self.is_batch, self.indexes, self._key = True, indexes, (bucket, first_key)
         self.keys, self.is_bulk = len(elements), len(elements) >= BULK_KEYS
         self.changes = None if self.method == 'register_get_many' else self._key
         self.plan = self._send(bucket, elements)
@@ -165,8 +165,6 @@ class ManyRegisters(RegisterRequest):
             if isinstance(whole := batch.outcome, ShoalError):  # it has had all its attempts
                 for index in batch.indexes:
                     results[index] = whole
-                    if whole.code == 'unknown_method':
-                        failed[index] = whole.may_apply
                 continue
             for index, each in zip(batch.indexes, batch.outcome):
                 if 'error' in each:

@@ -157,16 +157,8 @@ class Follower:
         new_request = self._client._register_request if self._registers else self._client._request
         request = new_request('follow', self._options).follow(self._bucket, {
             'prefix': self._prefix, 'cursor': cursor, 'return_body': self._values, 'limit': self._pace.limit})
-        try:
-            page: Answer = yield request.waiting(min(max(self._until - now(), 0), _WAIT_S) if waits else 0,
-                                                 0 if self._has_page else None)
-        except ShoalError as error:
-            # A node of 0.6 rejects such a cursor as `bad_cursor`, and only its message says why.
-            if self._from_now and error.details.get('reason') == 'bad_cursor' and (
-                    cursor == _NOW or 'a later version' in error.message):
-                raise error_of('bad_request', 'from_now needs Shoal 0.7 on all members; upgrade them, and '
-                                              'then try again', {'reason': 'lacks_feature'}) from None
-            raise
+        page: Answer = yield request.waiting(min(max(self._until - now(), 0), _WAIT_S) if waits else 0,
+                                             0 if self._has_page else None)
         return page
 
     def _check(self, page: Answer) -> None:

@@ -29,7 +29,7 @@ class TransactionRequest(RegisterRequest):
 
     def attempt(self, link: Link, now: float) -> tuple[str, tuple[object, ...]]:
         """A node may close the connection at a request that it cannot take, so it gets a ping instead. If
-        it answers, its hello still holds. If it has been upgraded since, the link breaks, and the request is
+        it answers, its hello still holds. If it has been restarted since, the link breaks, and the request is
         repeated."""
         self._obstacle = self._obstacle_at(link)
         if not self._obstacle:
@@ -38,9 +38,6 @@ class TransactionRequest(RegisterRequest):
         return 'ping', ()
 
     def _obstacle_at(self, link: Link) -> ShoalError | None:
-        if self.method not in link.methods:
-            return error_of('refused', f'{link.node.label} is too old for transactions: upgrade all nodes to '
-                                       'Shoal 0.15 or later', {'reason': 'lacks_feature'})
         size = sum(len(item['bucket']) + len(item['key']) + len(item.get('put', b'')) for item in self._items)
         for unit, amount in ('items', len(self._items)), ('bytes', size):
             if amount > (limit := link.limits.get(f'transaction_{unit}', amount)):
