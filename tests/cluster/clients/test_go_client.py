@@ -40,12 +40,9 @@ def test_it_has_the_licence():
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize('old_name', [False, True])
-def test_a_module_outside_the_checkout_follows_the_readme(cluster, old_name):
+def test_a_module_outside_the_checkout_follows_the_readme(cluster):
     node, = cluster.start('a')
     module, readme = cluster.directory / 'shop', (PACKAGE / 'README.md').read_text()
-    if old_name:  # as the README of release 0.8 had it
-        readme = readme.replace('shoal.invalid/', '').replace('shoaltest/v2', 'shoaltest')
     module.mkdir()
     go(module, 'mod', 'init', 'shop')
     for command in re.findall(r'^    ((?:mkdir|cp|go) .*)', readme, re.M):
@@ -61,8 +58,7 @@ def test_a_module_outside_the_checkout_follows_the_readme(cluster, old_name):
     assert go(module, 'run', './shop') == '4 3\n'
     assert go(module, 'run', './registry') == 'map[web/1:10.0.0.1:80]\nmap[]\n'
     go(module, 'test', '-vet=off', '.')
-    if not old_name:
-        go(module, 'mod', 'verify')
+    go(module, 'mod', 'verify')
 
 
 def test_a_refusal_names_the_token_file_that_could_not_be_used(cluster, monkeypatch):

@@ -71,7 +71,8 @@ class Tree:
             fcntl.flock(turn, fcntl.LOCK_EX)
             shutil.copy(CALLERS / 'caller.go', self.workshop)
             (self.workshop / 'go.mod').write_text(
-                f'module caller\ngo 1.19\nrequire shoal v0.0.0\nreplace shoal => {package}\n')
+                'module caller\ngo 1.19\nrequire shoal.invalid/shoal v0.0.0\n'
+                f'replace shoal.invalid/shoal => {package}\n')
             go(self.workshop, 'build', '-o', 'go_caller', '.')
         return self.workshop / 'go_caller'
 

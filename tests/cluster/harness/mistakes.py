@@ -100,7 +100,7 @@ import (
     "strings"
     "time"
 
-    . "shoal"
+    . "shoal.invalid/shoal"
 )
 
 var (
@@ -168,7 +168,8 @@ def run_go(cluster, node, cases):
     folder = cluster.directory / 'go'
     folder.mkdir()
     (folder / 'go.mod').write_text(
-        f'module mistakes\ngo 1.19\nrequire shoal v0.0.0\nreplace shoal => "{go_client.PACKAGE}"\n')
+        'module mistakes\ngo 1.19\nrequire shoal.invalid/shoal v0.0.0\n'
+        f'replace shoal.invalid/shoal => "{go_client.PACKAGE}"\n')
     calls = ', '.join(f'func() error {{ return failure({case["code"]}) }}' for case in cases)
     (folder / 'main.go').write_text(string.Template(GO).substitute(calls=calls))
     program = go_client.build(folder, 'go_mistakes', 'build')

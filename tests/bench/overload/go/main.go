@@ -19,7 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal"
+	"shoal.invalid/shoal"
 )
 
 const (

@@ -23,7 +23,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal"
+	"shoal.invalid/shoal"
 )
 
 var ctx = context.Background()

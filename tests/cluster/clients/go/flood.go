@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal"
+	"shoal.invalid/shoal"
 )
 
 // flood carries out the line of that name, which ../test_client_choices.py describes.

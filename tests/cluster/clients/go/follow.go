@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal"
+	"shoal.invalid/shoal"
 )
 
 type object = map[string]any

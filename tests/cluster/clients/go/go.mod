@@ -4,6 +4,6 @@ module driver
 
 go 1.19
 
-require shoal v0.0.0
+require shoal.invalid/shoal v0.0.0
 
-replace shoal => ../../../../proto/client/go
+replace shoal.invalid/shoal => ../../../../proto/client/go

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal"
+	"shoal.invalid/shoal"
 )
 
 // A telling context notes when its call is in line: only then does the client look whether it has ended.

@@ -18,7 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal"
+	"shoal.invalid/shoal"
 )
 
 // A tally counts the writes that were acknowledged, and those that may have been stored.

@@ -24,7 +24,7 @@ var standard = importer.Default()
 type client map[string]*types.Package
 
 func (c client) Import(path string) (*types.Package, error) {
-	if path == "shoal" || path == "shoal.invalid/shoal" {
+	if path == "shoal.invalid/shoal" {
 		return c["."], nil
 	}
 	return standard.Import(path)
@@ -67,7 +67,8 @@ func literalFields(declared types.Object) string {
 
 func main() {
 	oldClient, newClient := client{}, client{}
-	for _, folder := range []string{".", "shoaltest", "shoaltest/v2"} {
+	// The last release also has "shoaltest", for the module's former name. The changelog announces its end.
+	for _, folder := range []string{".", "shoaltest/v2"} {
 		old, now := oldClient.load(os.Args[1], folder), newClient.load(os.Args[2], folder)
 		for _, change := range apidiff.Changes(old, now).Changes {
 			if !change.Compatible {

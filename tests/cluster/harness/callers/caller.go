@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal"
+	"shoal.invalid/shoal"
 )
 
 const batchSize, importSize, scanLimit = 10, 1000, 5

@@ -177,7 +177,7 @@ func (c *Cluster) order(verb string, node int) error {
 				return nil
 			}
 		case <-limit.C:
-			return fmt.Errorf("shoaltest: node %d did not %s; that needs shoald 0.9 or later", node, verb)
+			return fmt.Errorf("shoaltest: node %d did not %s", node, verb)
 		}
 	}
 }

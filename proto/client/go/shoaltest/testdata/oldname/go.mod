@@ -1,5 +1,0 @@
-// SPDX-License-Identifier: Apache-2.0
-
-module shoal
-
-go 1.19
