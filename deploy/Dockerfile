@@ -74,19 +74,7 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /usr/bin/getent \
     chroot /image /usr/bin/shoald --version && \
     chroot /image /usr/bin/shoal --version
 
-# Compose projects of 0.7 and before run whichever image has the name shoal:local. So that our build does
-# not upgrade their nodes, the image that we give that name refuses them: their `keygen` calls
-# shoal-secrets, which here only prints a message. A project of 0.7 also mounts /settings, and that path
-# leads through a file that is named with the same message. So Docker fails to create the new containers
-# and leaves the old ones running, and its error shows that name.
-RUN message="Another project has replaced shoal:local. Run 'docker compose build keygen' and try again" && \
-    mkdir -p /shared/usr/bin && \
-    printf '#!/bin/sh\necho "%s" >&2\nexit 1\n' "$message" >"/shared/$message" && \
-    chmod 755 "/shared/$message" && \
-    ln -s "/$message" /shared/usr/bin/shoal-secrets && \
-    ln -s "/$message/settings" /shared/settings
-
-FROM scratch AS image
+FROM scratch
 COPY --from=build /image /
 # A volume that is mounted there takes over whose directory it is.
 COPY --from=build --chown=7400:7400 /owned/etc/shoal /etc/shoal
@@ -94,9 +82,3 @@ COPY --from=build --chown=7400:7400 /owned/var/lib/shoal /var/lib/shoal
 ENV PATH=/usr/bin:/bin SHOAL_DATA_DIR=/var/lib/shoal
 USER 7400:7400
 CMD ["shoald"]
-
-FROM image AS shared
-COPY --from=build /shared /
-
-# The last stage is the one that a plain `docker build` gives.
-FROM image

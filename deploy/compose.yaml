@@ -133,8 +133,5 @@ services:
   tokens: {profiles: [tokens], extends: {file: compose/secrets.yaml, service: tokens}}
   keys: {profiles: [keys], extends: {file: compose/secrets.yaml, service: keys}}
 
-  # This one starts no container. It builds the image shoal:local, for projects from Shoal 0.7 or before.
-  keygen: {scale: 0, extends: {file: compose/setup.yaml, service: keygen}, depends_on: *setup}
-
 volumes: {data1: {}, data2: {}, data3: {}, data4: {}, data5: {}, data6: {}, data7: {},
           west1: {}, west2: {}, west3: {}, key: {}, gateway: {}, backups: {}}

@@ -405,11 +405,11 @@ def test_settings_that_would_stop_the_nodes_or_have_no_effect_are_refused(compos
                    env={**os.environ, 'SHOAL_SETTINGS_DIR': str(settings.parent)})
         assert done.returncode != 0 and composed.ids_of(NAMES) == before, done.stdout
     else:
-        assert check('keygen').returncode != 0
+        assert check('shoal-setup').returncode != 0
     done = check('shoal-check', SHOAL_SETTINGS_DIR='', SHOAL_MEMORY_MAX='512')
     assert done.returncode == 1 and 'give a unit' in done.stdout, done.stdout
     save(settings, snippet(PAGE, 'ini'))
-    assert [check(service).returncode for service in ('shoal-check', 'keygen')] == [0, 0]
+    assert [check(service).returncode for service in ('shoal-check', 'shoal-setup')] == [0, 0]
 
 
 def test_what_was_stored_is_there_after_down_and_up_with_tokens_and_another_port(composed, settings):

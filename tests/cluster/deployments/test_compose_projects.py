@@ -10,14 +10,15 @@ import re
 import shutil
 import subprocess
 import sys
+import urllib.request
 
 import pytest
 
 from harness.cluster import environment, shoal, wait_until
-from harness.compose import (IMAGE, LABEL, NAMES, PAGE, PROJECT, SECOND_PAGE, SHARED_IMAGE, ComposeReader,
-                             compose_project, own_project)
+from harness.compose import (IMAGE, LABEL, NAMES, PAGE, PROJECT, SECOND_PAGE, ComposeReader, compose_project,
+                             own_project)
 from harness.engine import BASE, ROOT, compose_command, last_line, run
-from harness.last_release import GIT, V0_8, V0_9, V0_10, V0_11, V0_12, V0_13, V0_14, V0_15
+from harness.last_release import GIT, LAST
 from harness.manual import read, snippet
 from harness.reader import ALIAS
 
@@ -25,7 +26,7 @@ pytestmark = [pytest.mark.compose_projects, pytest.mark.timeout(3600)]
 
 SMALL_PAGE = 'deploy/manual/operate/install.md'
 RESTORE_PAGE = 'deploy/manual/operate/restore.md'
-# What a user of 0.8 may have added: a node that is removed, and services that wait for ours.
+# What a user may have added: a node that is removed, and services that wait for ours.
 OVERRIDES = '''services:
   node4:
     scale: 0
@@ -39,7 +40,6 @@ OVERRIDES = '''services:
     depends_on:
       shoal-setup: {condition: service_completed_successfully}
       shoal-ready: {condition: service_completed_successfully}
-      keygen: {condition: service_started}
 '''
 
 
@@ -88,21 +88,12 @@ class TestTheSixNodes:
         composed.compose('--profile', 'regions', 'rm', '-sf', *names)
         run('docker', 'volume', 'rm', *(f'{PROJECT}_{name}' for name in names))
 
-    def test_a_node_starts_after_a_prune_and_without_the_shared_image(self, composed):
+    def test_a_node_starts_after_a_prune_and_up_needs_no_build(self, composed):
         run('docker', 'container', 'prune', '--force', '--filter', LABEL)
         run('docker', 'stop', *composed.ids_of(['node2']))
         composed.compose('up', '-d', 'node2')
         composed.wait_healthy(['node2'])
-        shared = last_line(run('docker', 'inspect', '--format', '{{.Id}}', SHARED_IMAGE).stdout)
-        run('docker', 'tag', shared, f'{IMAGE}-kept')
-        run('docker', 'rmi', SHARED_IMAGE)
-        try:
-            named = ['cluster'] if compose_command() == ['docker-compose'] else []  # as the manual says
-            composed.compose('up', '-d', '--no-build', *named)
-            assert run('docker', 'inspect', SHARED_IMAGE, check=False).returncode
-        finally:
-            run('docker', 'tag', shared, SHARED_IMAGE)
-            run('docker', 'rmi', f'{IMAGE}-kept')
+        composed.compose('up', '-d', '--no-build')
 
     def test_the_runbooks_bring_the_keys_back_and_up_never_does(self, composed, tmp_path):
         def follow(lines):
@@ -150,13 +141,13 @@ def test_an_application_starts_if_the_nodes_refuse_the_service_that_waits(compos
     assert 'the nodes run, but this service cannot ask them' in said, said
 
 
-def vendor(reader, release):
-    """Puts that release where the manual has the clone, as a link, and returns the link."""
-    if run(*GIT, 'cat-file', '-e', release, check=False).returncode:
+def vendor(reader):
+    """Puts the last release where the manual has the clone, as a link, and returns the link."""
+    if run(*GIT, 'cat-file', '-e', LAST, check=False).returncode:
         pytest.skip("this needs git's history")
     old, clone = reader.directory / 'old', reader.cwd / '.vendor/shoal'
     old.mkdir()
-    run(*GIT, 'archive', '--output', f'{old}.tar', release)
+    run(*GIT, 'archive', '--output', f'{old}.tar', LAST)
     run('tar', '-xf', f'{old}.tar', '-C', old)
     clone.parent.mkdir()
     clone.symlink_to(old)
@@ -164,9 +155,21 @@ def vendor(reader, release):
     return clone
 
 
+def version_of(reader, service):
+    return re.search(r'\d+\.\d+\.\d+', reader.must(f'docker compose exec {service} shoal --version'))[0]
+
+
+def through_gateway(key, value=None):
+    """Gets or puts a key of the bucket `orders`, at the gateway of the project `shop`."""
+    request = urllib.request.Request(f'http://127.0.0.1:17480/keys/orders/{key}', value,
+                                     method='PUT' if value else 'GET')
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60) as answer:
+        return answer.read()
+
+
 def test_a_small_project_upgrades_with_one_command_and_runs_until_then(composed, tmp_path):
     with own_project(tmp_path, 'shop') as reader:
-        clone = vendor(reader, V0_11)
+        clone = vendor(reader)
         reader.environment.update(COMPOSE_FILE=f'{clone}/deploy/compose-small.yaml', SHOAL_PORT_PREFIX='1')
         reader.must('docker compose up -d && docker compose cp cluster:/host/shoal .')
         reader.must('./shoal put orders first nails --consistency all')
@@ -175,33 +178,34 @@ def test_a_small_project_upgrades_with_one_command_and_runs_until_then(composed,
             reader.must(command)
             wait_until('all nodes answer', lambda: reader.type(
                 './shoal get orders first --consistency all') == (0, 'nails\n'), 120)
-            return reader.must('docker compose exec node2 shoald --version')
+            assert through_gateway('first') == b'nails'
+            return version_of(reader, 'node2')
+        old = version_of(reader, 'node2')
         clone.unlink()
         clone.symlink_to(ROOT)
-        assert '0.11.0' in version_after('docker compose up -d')  # the new file, with the old image
+        assert version_after('docker compose up -d') == old  # the new file, with the old image
         if os.environ.get('TESTS_IMAGE'):
             run('docker', 'tag', IMAGE, f'{IMAGE}-shop')
-        assert '0.11.0' not in version_after(reader.adapt('docker compose up --build -d'))
+        new = version_after(reader.adapt('docker compose up --build -d'))
+        assert version_of(reader, 'gateway') == new != old
 
 
-@pytest.mark.parametrize('release, version',
-                         [(V0_8, '0.8.0'), (V0_9, '0.9.0'), (V0_10, '0.10.0'), (V0_11, '0.11.0'),
-                          (V0_12, '0.12.0'), (V0_13, '0.13.0'), (V0_14, '0.14.0'), (V0_15, '0.15.0')])
-def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_path, release, version):
+def test_a_project_of_the_last_release_upgrades_its_nodes_first_and_keeps_its_overrides(composed, tmp_path):
     names = [name for name in NAMES if name != 'node4']
     with own_project(tmp_path, 'shop') as reader:
         def compose(words):
             return reader.must(f'docker compose {words}')
-        shop, clone = reader.cwd, vendor(reader, release)
+        shop, clone = reader.cwd, vendor(reader)
         (shop / 'shoal-settings').mkdir()
         (shop / 'shoal-settings/shoald.conf').write_text(snippet(PAGE, 'ini'))
         (shop / 'compose.yaml').write_text('include: [.vendor/shoal/deploy/compose.yaml]\n')
-        (shop / '.env').write_text('SHOAL_SETTINGS_DIR=../../../shoal-settings\nSHOAL_PORT_PREFIX=1\n')
+        (shop / '.env').write_text('SHOAL_SETTINGS_DIR=../../../shoal-settings\nSHOAL_PORT_PREFIX=1\n'
+                                   'COMPOSE_PROFILES=backup,gateway\n')
         if compose_command() == ['docker-compose']:  # It lacks `include`.
             reader.environment.update(line.split('=') for line in (shop / '.env').read_text().split())
             reader.environment['COMPOSE_FILE'] = '.vendor/shoal/deploy/compose.yaml'
         compose('up -d')
-        assert version in compose('exec node1 shoald --version')
+        old = version_of(reader, 'node1')
         compose('exec cluster shoal put orders first nails --consistency all')
         compose('exec cluster shoal remove node4 --wait')
         (shop / 'compose.override.yaml').write_text(OVERRIDES)
@@ -220,8 +224,13 @@ def test_an_older_project_runs_on_with_its_overrides_and_its_data(composed, tmp_
         for name in names:
             for line in steps.replace('node1', name).splitlines():
                 reader.must(line)
-        compose('up -d')
-        assert version not in compose('exec cluster shoal status')
+            through_gateway(name, b'upgraded')
+        assert version_of(reader, 'gateway') == version_of(reader, 'backup') == old
+        reader.must(re.search(r'At the end, `(.*?)`', read(SECOND_PAGE))[1])
+        assert version_of(reader, 'gateway') == version_of(reader, 'backup') == version_of(reader, 'node1')
+        assert old not in compose('exec cluster shoal status')
+        assert wait_until('the new gateway serves', lambda: through_gateway('first'), 120) == b'nails'
+        assert {through_gateway(name) for name in names} == {b'upgraded'}
         assert 'orders' in compose('exec cluster shoal buckets')
         assert 'debug' in compose("exec node2 sh -c 'echo $SHOAL_LOG_LEVEL'")
         running = run('docker', 'ps', '--filter', f'{LABEL}-shop', '--format', '{{.Names}}').stdout
@@ -335,39 +344,14 @@ def test_one_container_survives_being_recreated_and_explains_a_folder_of_root(co
         compose('down', '-v', check=False)
 
 
-def test_a_project_of_an_older_release_is_not_upgraded_by_our_build(composed, tmp_path):
-    old = run('git', 'show', '4287676:deploy/compose.yaml', cwd=ROOT, check=False)
-    if old.returncode != 0 or os.environ.get('TESTS_IMAGE'):
-        pytest.skip("this needs git's history, and our own build")
-    (tmp_path / 'compose.yaml').write_text(old.stdout)
-
-    def compose(*arguments, check=True):
-        return run(*compose_command(), '-p', f'{PROJECT}-old', *arguments, cwd=tmp_path, env=environment(),
-                   check=check)
-    ours = run('docker', 'inspect', '--format', '{{.Id}}', SHARED_IMAGE).stdout.strip()
-    run('docker', 'tag', IMAGE, SHARED_IMAGE)  # stands for the image that the old project has built
-    try:
-        compose('up', '-d', 'node1')
-        running = run('docker', 'ps', '-q', '--filter', f'{LABEL}-old').stdout
-        run('docker', 'tag', ours, SHARED_IMAGE)
-        said = compose('up', '-d', 'node1', check=False)
-        assert said.returncode != 0 and 'docker compose build keygen' in said.stdout, said.stdout
-        assert running and run('docker', 'ps', '-q', '--filter', f'{LABEL}-old').stdout == running
-    finally:
-        run('docker', 'tag', ours, SHARED_IMAGE)
-        compose('down', '-v', '-t', '0', check=False)
-
-
 def test_the_fixture_for_pytest_runs_a_throwaway_cluster_from_the_image(composed, tmp_path):
     (tmp_path / 'test_app.py').write_text(snippet('deploy/manual/use/testing.md', 'python'))
     run(sys.executable, '-Bm', 'pytest', '-p', 'shoal.pytest_plugin', cwd=tmp_path,
-        env={**environment(), 'SHOALD_IMAGE': SHARED_IMAGE,
-             'PYTHONPATH': str(ROOT / 'proto/client/python')})
+        env={**environment(), 'SHOALD_IMAGE': IMAGE, 'PYTHONPATH': str(ROOT / 'proto/client/python')})
 
 
-@pytest.mark.parametrize('name', [IMAGE, SHARED_IMAGE])
-def test_a_throwaway_cluster_runs_inside_the_image_of_an_application(composed, tmp_path, name):
-    recipe = snippet('deploy/manual/use/testing.md', 'dockerfile').replace('--from=shoal', f'--from={name}')
+def test_a_throwaway_cluster_runs_inside_the_image_of_an_application(composed, tmp_path):
+    recipe = snippet('deploy/manual/use/testing.md', 'dockerfile').replace('--from=shoal', f'--from={IMAGE}')
     (tmp_path / 'Dockerfile').write_text(
         f'FROM {BASE}\n{recipe}RUN ln -s $SHOALD /usr/local/bin/shoald\nUSER nobody\n')
     image = run('docker', 'build', '--quiet', tmp_path).stdout.split()[-1]

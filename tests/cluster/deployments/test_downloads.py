@@ -169,7 +169,7 @@ def test_the_image_loads_and_serves(downloads):
     with contextlib.ExitStack() as later:
         assert f'Loaded image: {name}\n' in run('docker', 'load', '--input', archive).stdout
         later.callback(run, 'docker', 'rmi', name)
-        # The build has given this image no name in the engine, such as shoal:local.
+        # The build has given this image no name in the engine.
         assert run('docker', 'image', 'inspect', '--format', '{{.RepoTags}}', name).stdout == f'[{name}]\n'
         created = run('docker', 'create', '--network=none', name, 'shoald', '--throwaway')
         container = last_line(created.stdout)

@@ -22,7 +22,6 @@ from harness.writers import WRITERS, Writer, check_present
 PROJECT = 'shoal-test'
 LABEL = f'label=com.docker.compose.project={PROJECT}'
 IMAGE = f'shoal:for-{PROJECT}'
-SHARED_IMAGE = 'shoal:local'  # for files that were written for 0.7 or before
 FILE = ROOT / 'deploy/compose.yaml'
 TOOL = ROOT / 'deploy/shoal'  # where the tutorial puts it
 PAGE = 'deploy/manual/operate/compose.md'
@@ -192,7 +191,6 @@ def compose_project():
     with engine_or_skip():
         if given := os.environ.get('TESTS_IMAGE'):
             run('docker', 'tag', given, IMAGE)
-            run('docker', 'tag', given, SHARED_IMAGE)
         composed = Composed()
         yield composed
         for writer in composed.writers:

@@ -60,7 +60,7 @@ export async function throwaway(...flags) {
   const address = await new Promise((resolve, reject) => {
     createInterface(child.stdout).once('line', resolve);
     child.once('error', (cause) => reject(new Error(`cannot run ${program}; set SHOALD to the path of shoald, ` +
-      'or SHOALD_IMAGE to a Docker image such as shoal:local', { cause })));
+      'or SHOALD_IMAGE to a Docker image of Shoal', { cause })));
     ended.then(() => reject(new Error(`\`${program} ${words.join(' ')}\` has failed; the reason is on standard error`)));
   });
   // A test that forgets `stop` must not keep its process alive.

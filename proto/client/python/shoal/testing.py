@@ -41,7 +41,7 @@ class Throwaway:
         command = [*_command(), '--throwaway', '--until-eof', *flags]
         if not shutil.which(command[0]):
             raise FileNotFoundError(f'cannot run {command[0]}; set SHOALD to the path of shoald, or '
-                                    'SHOALD_IMAGE to a Docker image such as shoal:local. Inside a container, '
+                                    'SHOALD_IMAGE to a Docker image of Shoal. Inside a container, '
                                     'only SHOALD works: see manual/use/testing.md')
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         assert self._process.stdout

@@ -80,7 +80,7 @@ func Start(ctx context.Context, flags ...string) (*Cluster, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("shoaltest: %w; set SHOALD to the path of shoald, or SHOALD_IMAGE to a "+
-			"Docker image such as shoal:local", err)
+			"Docker image of Shoal", err)
 	}
 	go func() {
 		defer close(c.lines)
