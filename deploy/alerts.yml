@@ -254,7 +254,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "the clocks of {{ $labels.instance }} and {{ or $labels.exported_peer $labels.peer }} differ: lww and expiry need right clocks on most members"
-      # Issuers renew when a third of the lifetime is left, or earlier. Older nodes tell only the days.
+      # Issuers renew when a third of the lifetime is left, or earlier.
       - alert: ShoalCertificateExpires
         expr: shoal_tls_certificate_days_left < 14 unless shoal_tls_certificate_remaining_seconds >= shoal_tls_certificate_lifetime_seconds / 4
         for: 5m
@@ -262,7 +262,7 @@ groups:
         annotations:
           summary: 'the certificate of {{ $labels.instance }} has {{ printf "%.1f" $value }} days left: renew it'
       - alert: ShoalCertificateExpiresNow
-        expr: shoal_tls_certificate_remaining_seconds < 86400 < shoal_tls_certificate_lifetime_seconds / 10 or (shoal_tls_certificate_days_left * 86400 < 7200 unless shoal_tls_certificate_lifetime_seconds)
+        expr: shoal_tls_certificate_remaining_seconds < 86400 < shoal_tls_certificate_lifetime_seconds / 10
         for: 1m
         labels: {severity: page}
         annotations:

@@ -67,7 +67,6 @@ start_node()
     touch "$home/log" # it is read before the node has opened it
     size=$(wc -c <"$home/log")
     # A session of its own: Ctrl-C is for this script, not for the node.
-    # An older release would refuse `accept` in the file, but only warns of the variable.
     SHOAL_ACCEPT=lasting_store,${SHOAL_ACCEPT-} \
         setsid "$build/node/io/shoald" --config "$home/shoald.conf" </dev/null >>"$home/log" 2>&1 &
     echo $! >"$home/pid"

@@ -121,8 +121,7 @@ def texts_for_users():
 
 def test_the_pages_that_messages_and_alerts_name_exist():
     named = {(source, name, anchor) for source, text in texts_for_users()
-             for name, anchor in re.findall(PAGE_NAME, text)
-             if not source.endswith('.links')}  # these make further names, for the Debian packages
+             for name, anchor in re.findall(PAGE_NAME, text)}
     assert len(named) > 20 and any(source.startswith('node/status/') for source, _, _ in named), named
     unknown = []
     for source, name, anchor in sorted(named):

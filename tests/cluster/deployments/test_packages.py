@@ -99,7 +99,7 @@ def test_installing_starts_nothing(shell):
         dpkg-query --show shoal-server | grep -F ".$commit"
         cd /usr/share
         ls man/man1/shoal-get.1.gz man/man8/shoald.8.gz bash-completion/completions/shoal
-        ls -L doc/shoal-server/INSTALL.md doc/shoal-server/manual/README.md doc/shoal-tools/CHANGELOG.md''')
+        ls -L doc/shoal-server/manual/README.md doc/shoal-tools/CHANGELOG.md''')
     newest_heading = re.search(r'^### (.*)', read('deploy/CHANGELOG.md'), re.M)[1]
     assert newest_heading in shell('zcat /usr/share/doc/shoal-server/changelog.gz')
 

@@ -73,23 +73,6 @@ def test_a_moved_checkout_is_configured_again(cluster):
     assert (new / 'build/release/build.ninja').stat().st_mtime_ns == configured
 
 
-@pytest.mark.nightly
-def test_a_build_directory_of_0_14_gets_c23_and_keeps_its_options(cluster):
-    tree = cluster.directory / 'tree'
-    shutil.copytree(ROOT / 'deploy', tree / 'deploy', ignore=shutil.ignore_patterns('node_modules'))
-    (tree / 'a.c').write_text('int main(void) {}')
-    tuned = ['--prefix=/opt/mine', '-Db_pgo=use', '-Db_lto=true']
-    for standard, compiler, options in ('gnu17', 'CC=cc', tuned), ('gnu2x', 'CC=', []):
-        (tree / 'meson.build').write_text(f"project('small', 'c', default_options: 'c_std={standard}')\n"
-                                          "executable('a', 'a.c')\n")
-        execute('env', compiler, tree / 'deploy/configure', tree / 'build', *options)
-    execute('ninja', '-C', tree / 'build')
-    listed = json.loads(execute('meson', 'introspect', '--buildoptions', tree / 'build'))
-    kept = {each['name']: each['value'] for each in listed}
-    assert (kept['c_std'], kept['prefix']) == ('gnu2x', '/opt/mine')
-    assert execute(FIND_COMPILER, 'clang', 'gcc').strip() in (tree / 'build/build.ninja').read_text()
-
-
 @pytest.mark.parametrize('installed, kinds, found', [
     ({'clang': '14.0.6', 'clang-22': '22.1.8', 'gcc': '16.2.0'}, 'clang gcc', 'clang-22'),
     ({'clang': '14.0.6', 'gcc': '16.2.0'}, 'clang gcc', 'gcc'),
