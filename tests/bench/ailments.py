@@ -79,7 +79,7 @@ def measure_one_node(pool: Executor, names: list[str], sizes: list[int]) -> dict
 
 
 def beside_kill(name: str) -> list[Observation]:
-    return [*compare(WIDE_AILMENTS[name], with_0_7=False).values()]
+    return [*compare(WIDE_AILMENTS[name], with_last=False).values()]
 
 
 def measure_wide(pool: Executor, names: list[str]) -> dict[str, tuple[Trouble, Trouble]]:

@@ -2,14 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Copies a store of ten times its memory from a slow disk: run by `tests/bench/run large`.
 
-Release 0.8 fills one node with values of 1 kB. A copy of that store is then backed up, refills a
-second owner, and gives half of its keys to a new node: first with 0.8, and then with this build, once
-it has reordered the log. The node's reads are limited like those of an ordinary cloud disk. Because 0.8
-would need many minutes, its rate is taken from the first seconds. Exits with 1 unless this build is
-ten times as fast. It needs root, and 6 GB in TMPDIR."""
+One node is filled with values of 1 kB, and reorders its log. A copy of that store is then backed up,
+refills a second owner, and gives half of its keys to a new node. The node's reads are limited like
+those of an ordinary cloud disk. A log that is not reordered needs one read for each key, and this
+program exits with 1 if any of the three needs more than a tenth of that. It needs root, and 6 GB in
+TMPDIR."""
 import argparse
 import contextlib
-import os
 import pathlib
 import shutil
 import subprocess
@@ -21,13 +20,12 @@ from typing import NamedTuple
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[2] / 'cluster'))
 from harness.admin import metrics, with_admin  # noqa: E402
 from harness.changes import command  # noqa: E402
-from harness.cluster import SHOALD, TOOL, Cluster, Node, temporary_cluster, wait_until  # noqa: E402
+from harness.cluster import TOOL, Cluster, Node, temporary_cluster, wait_until  # noqa: E402
 from harness.large_stores import RECORD_SIZE, Disk, confined, insert, wait_reordered  # noqa: E402
-from harness.last_release import V0_8, built  # noqa: E402
 
 READS_PER_S, BYTES_PER_S = 3000, 125_000_000
 PATIENCE_S = 1800
-GOAL = 10
+READS_PER_KEY_MAX = 0.1
 
 
 class Figures(NamedTuple):
@@ -37,10 +35,10 @@ class Figures(NamedTuple):
 
 
 class Run:
-    """The measurements of one release, which may take `seconds` each."""
+    """The measurements, each of which leaves the node's store as it was."""
 
-    def __init__(self, cluster: Cluster, node: Node, memory: int, seconds: float) -> None:
-        self.cluster, self.node, self.memory, self.seconds = cluster, node, memory, seconds
+    def __init__(self, cluster: Cluster, node: Node, memory: int) -> None:
+        self.cluster, self.node, self.memory = cluster, node, memory
 
     @contextlib.contextmanager
     def on_copy(self) -> Iterator[Disk]:
@@ -61,8 +59,7 @@ class Run:
         disk.limit(READS_PER_S, BYTES_PER_S)
         begun, first, before = time.monotonic(), records(), disk.read()
         begin()
-        while not done() and time.monotonic() < begun + self.seconds:
-            time.sleep(0.1)
+        wait_until('all keys are copied', done, PATIENCE_S)
         keys, after = records() - first, disk.read()
         rate = keys / (time.monotonic() - begun)
         disk.lift_limit()
@@ -70,7 +67,6 @@ class Run:
 
     def newcomer(self) -> Node:
         other = self.cluster.add('b', seed=f'127.0.0.1:{self.node.node_port}', n_max=2, segment_bytes=None)
-        other.program = self.node.program
         other.start()
         wait_until('a knows b', lambda: 'b' in (each['name'] for each in self.node.status()['members']))
         return other
@@ -84,7 +80,6 @@ class Run:
                 [*TOOL, 'backup', target, '--node', self.node.address], stdout=subprocess.DEVNULL) as tool:
             figures = self.measure(disk, lambda: None, lambda: tool.poll() is not None)
             assert not tool.returncode
-            tool.kill()
         shutil.rmtree(target)
         return figures
 
@@ -133,7 +128,7 @@ def reorder(node: Node, memory: int) -> None:
         begun = time.monotonic()
         wait_reordered(node, PATIENCE_S)
         now = metrics(node)
-        print(f'this build, after it has reordered {now["shoal_store_reordered_bytes_total"] / 1e6:,.0f} MB '
+        print(f'after the node has reordered {now["shoal_store_reordered_bytes_total"] / 1e6:,.0f} MB '
               f'in {time.monotonic() - begun:.0f} s', flush=True)
 
 
@@ -142,28 +137,22 @@ def main() -> int:
     parser.add_argument('rows', nargs='*', default=['backup', 'join', 'refill'], help='backup, join, refill')
     parser.add_argument('--memory-mib', type=int, default=128, help='of the node (128)')
     parser.add_argument('--times', type=float, default=10, help='the size of the store over that (10)')
-    parser.add_argument('--seconds', type=float, default=15, help='for each measurement of 0.8 (15)')
-    parser.add_argument('--old', help="the shoald of 0.8 (built from git's history)")
     arguments = parser.parse_args()
     memory = arguments.memory_mib << 20
     keys = int(arguments.times * memory / RECORD_SIZE)
-    old = arguments.old or f'{built(os.environ["BUILD"], V0_8)}/build/node/io/shoald'
     with temporary_cluster() as cluster:
         # The index alone takes half of the memory, which the default of memory_max does not allow here.
-        node, = with_admin(cluster, 'a', n_max=2, segment_bytes=None, memory_max=memory)
-        node.program = old
+        node, = with_admin(cluster, 'a', n_max=2, segment_bytes=None, memory_max=memory,
+                           reorder_log='false')
         node.start()
         wait_until('a serves', node.serves)
         insert(node, keys, seconds=PATIENCE_S)
         node.stop()
-        print(f'0.8, with {keys:,} keys in {keys * RECORD_SIZE / 1e6:,.0f} MB', flush=True)
-        before = Run(cluster, node, memory, arguments.seconds).rows(arguments.rows)
-        node.program = SHOALD
+        print(f'{keys:,} keys in {keys * RECORD_SIZE / 1e6:,.0f} MB', flush=True)
+        node.settings['reorder_log'] = 'true'
         reorder(node, memory)
-        after = Run(cluster, node, memory, PATIENCE_S).rows(arguments.rows)
-    ratios = {name: after[name].keys_per_s / before[name].keys_per_s for name in before}
-    print('times as fast as 0.8:', ', '.join(f'{name} {ratio:.1f}' for name, ratio in ratios.items()))
-    return int(min(ratios.values()) < GOAL)
+        found = Run(cluster, node, memory).rows(arguments.rows)
+    return int(any(each.reads_per_key > READS_PER_KEY_MAX for each in found.values()))
 
 
 if __name__ == '__main__':

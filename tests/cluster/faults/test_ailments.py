@@ -3,7 +3,7 @@
 `killed` shows that a kill causes none, so the other rows may have none either. The few ailments that
 stay worse name the outcomes that they cause, in at most 1 % of the requests. Heavy packet loss on three
 nodes has its own test. Where several nodes ail, or the nodes differ, some trouble is unavoidable, so those
-rows are compared with a kill and with 0.7."""
+rows are compared with a kill and with the last release."""
 import collections
 import statistics
 
@@ -49,7 +49,7 @@ def test_heavy_loss_at_one_of_three_nodes_usually_does_no_harm():
             runs.append(observe(cluster, ailment, 3, {}))
         check_outcomes(runs[-1], f'{ailment.worse} overloaded')
     bad, troubled = [run.bad_share() for run in runs], [run.troubled_share() for run in runs]
-    # With 0.13, about one run in eight exceeds each of the first two limits, but its median keeps them.
+    # About one run in eight exceeds each of the first two limits, but the median keeps them.
     assert statistics.median(bad) <= 0.002, bad
     assert statistics.median(troubled) <= 0.03, troubled
     assert max(bad) <= 0.05, bad

@@ -356,20 +356,18 @@ def observe(cluster: Cluster, ailment: Ailment, size: int, settings: dict[str, A
                        reasons)
 
 
-def compare(ailment: Ailment, with_0_7: bool = True) -> dict[str, Observation]:
-    """Observes a wide ailment with today's nodes, with those of 0.7, which did not go around unfit nodes,
-    and with the same nodes killed instead. The clients are always today's. Today's nodes get the quorums
-    and syncs that 0.7 has without any setting."""
+def compare(ailment: Ailment, with_last: bool = True) -> dict[str, Observation]:
+    """Observes a wide ailment with today's nodes, with those of the last release, and with the same
+    nodes killed instead. The clients are always today's. All nodes have sloppy quorums and no syncs."""
     runs: dict[str, tuple[Ailment, pathlib.Path | None]] = {'today': (ailment, None)}
-    if with_0_7:
-        tree = last_release.built(os.environ['BUILD'], last_release.V0_7)
+    if with_last:
+        tree = last_release.built(os.environ['BUILD'], last_release.LAST)
         if not tree:
-            raise Skipped("git's history with release 0.7 is missing")
-        runs['0.7'] = ailment, tree / 'build' / last_release.SHOALD
+            raise Skipped("git's history with the last release is missing")
+        runs['last release'] = ailment, tree / 'build' / last_release.SHOALD
     runs['killed'] = dataclasses.replace(ailment, begin=Ward.kill), None
     found = {}
     for name, (each, program) in runs.items():
         with temporary_cluster() as cluster:
-            found[name] = observe(cluster, each, WIDE_SIZE, {} if program else SLOPPY_UNSYNCED, program,
-                                  with_metrics=True)
+            found[name] = observe(cluster, each, WIDE_SIZE, SLOPPY_UNSYNCED, program, with_metrics=True)
     return found
