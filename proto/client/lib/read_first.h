@@ -6,7 +6,7 @@
  * that the node's own read would give. The read has the write's consistency level. If it fails,
  * so does the write, because the old values would stay beside the new one.
  *
- * A delete with a read-only context (pending.h) makes the same read, and ends with it. */
+ * A delete with an empty or read-only context (pending.h) makes the same read, and ends with it. */
 #pragma once
 
 #include "proto/client/lib/endpoint.h"

@@ -197,6 +197,8 @@ static struct shoal_reply reply, replies[2];
 #define KEYS (struct shoal_keys){(struct shoal_bytes[]){K, shoal_text("l")}, 2}
 #define PAIRS (struct shoal_pairs){(struct shoal_pair[]){{K, K}, {shoal_text("l"), K}}, 2}
 #define OPTIONS (struct shoal_options){.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = $timeout_ms}
+#define EMPTY_CONTEXT \\
+    (struct shoal_options){.set = SHOAL_OPTION_TIMEOUT_MS | SHOAL_OPTION_CONTEXT, .timeout_ms = $timeout_ms}
 #define REGISTER_OPTIONS (struct shoal_register_options){.timeout_ms = $timeout_ms}
 #define MODIFIER (struct shoal_modifier){.decide = store_k, .timeout_ms = $timeout_ms}
 #define OPS(...) (struct shoal_op[]){__VA_ARGS__}
@@ -234,6 +236,18 @@ static int put_with_ttl(uint64_t ttl_ms)
 {
     return call((struct shoal_request){SHOAL_PUT, B, shoal_text("c"),
                                        .options = {.set = SHOAL_OPTION_TTL_MS, .ttl_ms = ttl_ms}});
+}
+
+/* Adds or removes the element K of a set. It fails unless the set has one element afterwards. */
+static int edit(enum shoal_action action, struct shoal_options options)
+{
+    const struct shoal_edit one = {action, K};
+    const struct shoal_change_request request = {SHOAL_TYPE_SET, B, K, 0, &one, 1, options};
+    struct shoal_typed changed;
+
+    shoal_reply_fini(&reply);
+    return shoal_change_call(shoal, &request, &reply) || !shoal_typed_open(&reply, &changed) ||
+           changed.size != 1;
 }
 
 static int put_register(struct shoal_register_options options)

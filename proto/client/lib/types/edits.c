@@ -22,6 +22,11 @@ static bool increments(const struct shoal_change_request *request)
            (request->type == SHOAL_TYPE_MAP && count_of(request, SHOAL_EDIT_ADD) > 0);
 }
 
+static bool removes(const struct shoal_change_request *request)
+{
+    return count_of(request, SHOAL_EDIT_REMOVE) > 0 && !context_is_given_empty(&request->options);
+}
+
 static bool edit_valid(enum shoal_type type, const struct shoal_edit *edit)
 {
     if ((edit->name.size && !edit->name.data) || (edit->value.size && !edit->value.data))
@@ -87,7 +92,8 @@ static void pack_change(const struct shoal_change_request *request, struct buffe
         pack_str(packed, "add");
         pack_int(packed, request->amount);
     } else {
-        pack_part(request, SHOAL_EDIT_REMOVE, "remove", packed);
+        if (!context_is_given_empty(&request->options))
+            pack_part(request, SHOAL_EDIT_REMOVE, "remove", packed);
         pack_part(request, SHOAL_EDIT_ADD, "add", packed);
         if (request->type == SHOAL_TYPE_MAP)
             pack_part(request, SHOAL_EDIT_SET, "set", packed);
@@ -131,7 +137,7 @@ void edits_complete(struct pending *pending, const struct shoal_change_request *
     pending->request.change =
         (struct rpc_change){.type = (uint8_t)request->type,
                             .counts = increments(request),
-                            .removes = count_of(request, SHOAL_EDIT_REMOVE) > 0};
+                            .removes = removes(request)};
     if (request->options.set & SHOAL_OPTION_KEY_TTL_MS) {
         options->key_ttl_ms = request->options.ttl_ms;
         options->set |= RPC_OPTION_KEY_TTL_MS;
