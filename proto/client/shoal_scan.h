@@ -38,7 +38,8 @@ extern "C" {
 
 enum { SHOAL_SCAN_LIMIT_MAX = 1000 };
 
-/* All views but `bucket` may be empty, and then restrict nothing. */
+/* All views but `bucket` may be left out, and then restrict nothing. So does "", except as `before`
+ * without `reverse`, which is refused with SHOAL_E_EMPTY. */
 struct shoal_scan_request {
     struct shoal_bytes bucket;
     struct shoal_bytes prefix;

@@ -7,7 +7,7 @@ info:
   description: >-
     The HTTP interface of `shoal gateway`. The page manual/use/http.md has examples. Every GET can also be
     sent as HEAD. A parameter, condition or JSON member that an operation does not name is refused.
-    Any answer can have the header `Warning`, if a parameter is valid but looks like a mistake.
+    So is a ttl that looks like a Unix time, and an empty `before` without `reverse`.
 servers:
   - url: http://127.0.0.1:7480
 security: [{}, {token: []}, {password: []}]

@@ -55,17 +55,16 @@ type Config struct {
 	CAFile, CertificateFile, KeyFile string
 
 	// Logf, for example log.Printf, gets a line when a node fails, ails or recovers, and when the
-	// client changes its region. It also gets one warning for each kind of argument that is valid but
-	// looks like a mistake. Without Logf, those warnings go to the standard logger, and the rest nowhere.
+	// client changes its region. It also gets one warning if the Value of an [Item] to delete looks like
+	// a context. Without Logf, that warning goes to the standard logger, and the rest nowhere.
 	Logf func(format string, arguments ...any)
 
 	// OnRequest gets a [Report] for each call that has ended, with the call's context, for metrics and
 	// traces. It runs in the goroutine of the call before that returns, so it should be quick.
 	OnRequest func(context.Context, Report)
 
-	tokenProblem string   // why LoadConfig could not use SHOAL_TOKEN_FILE
-	unnamed      bool     // LoadConfig has found no nodes, and has taken defaultAddress
-	warnings     []string // about the URL
+	tokenProblem string // why LoadConfig could not use SHOAL_TOKEN_FILE
+	unnamed      bool   // LoadConfig has found no nodes, and has taken defaultAddress
 }
 
 const defaultAddress = "127.0.0.1:7401"
@@ -195,7 +194,9 @@ func (config *Config) takeURL(text string) error {
 	config.Token = token
 	for name, values := range settings {
 		given := strings.TrimSpace(values[len(values)-1])
-		config.noteMistakes(name, given, values)
+		if err := checkSetting(name, given, values); err != nil {
+			return err
+		}
 		switch name {
 		case "cluster_id":
 			config.ClusterID = given
@@ -221,19 +222,17 @@ func (config *Config) takeURL(text string) error {
 	return config.takeNodes(match[1] + "://" + nodes)
 }
 
-// noteMistakes takes the value that counts for a setting of the URL, and all its values.
-func (config *Config) noteMistakes(name, given string, values []string) {
+// checkSetting takes the last value of a setting in the URL, and all its values.
+func checkSetting(name, given string, values []string) error {
 	for _, value := range values {
 		if strings.TrimSpace(value) != given {
-			config.warnings = append(config.warnings,
-				"the URL has several values for "+name+", and only the last one counts")
+			return fmt.Errorf("the URL has several values for %s; give only one", name)
 		}
 	}
-	loss := map[string]string{"cluster_id": "accepts any cluster",
-		"consistency": "has no default level, not even that of SHOAL_CLIENT_CONSISTENCY"}[name]
-	if given == "" && loss != "" {
-		config.warnings = append(config.warnings, name+" is empty in the URL, so the client "+loss)
+	if given == "" && (name == "cluster_id" || name == "consistency") {
+		return fmt.Errorf("%s is empty in the URL; give a value, or leave it out", name)
 	}
+	return nil
 }
 
 func (config *Config) takeNodes(list string) error {

@@ -64,10 +64,12 @@ func (g *Registers) lock(ctx context.Context, call, key string, ttl time.Duratio
 	if err == nil && ttl < lockTTLMin {
 		err = badRequest("the ttl of a lock must be at least %v, not %v", lockTTLMin, ttl)
 	}
+	if fault := TTL(ttl).fault; err == nil && fault != "" {
+		err = badRequest("the ttl of a lock %s", fault)
+	}
 	if err != nil {
 		return nil, r.finish(err)
 	}
-	g.client.warnOfOptions([]Option{TTL(ttl)})
 	host, _ := os.Hostname()
 	l := &Lock{registers: g, key: key, ttl: ttl, renewed: make(chan struct{}), trace: r.trace,
 		holder: []byte(fmt.Sprintf("%s %d %016x", host, os.Getpid(), g.client.random()))}

@@ -2,8 +2,7 @@
 
 package shoal
 
-// Some arguments are valid, but probably do not do what the caller means. Correct programs may rely on
-// them too, so they cause a warning and not an error.
+// This file recognises arguments that are valid, but would not do what the caller means.
 
 import (
 	"bytes"
@@ -12,73 +11,59 @@ import (
 	"time"
 )
 
-const day = 24 * time.Hour
+const day, year = 24 * time.Hour, 365 * 24 * time.Hour
 
-// warnOnce uses the standard logger if the client has no Logf, because nobody would learn of the mistake
-// otherwise. The message must hold no data, because each one is kept.
-func (c *Client) warnOnce(message string) {
-	if _, reported := c.warnings.LoadOrStore(message, true); reported {
-		return
+// ttlOption is the option for a ttl that a caller has given.
+func ttlOption(id option, d time.Duration) Option {
+	made := duration(id, d)
+	if looksLikeUnixTime(d) {
+		made.fault = "takes a duration, but this looks like a Unix time; use time.Until, or give 0 for no expiry"
+	} else if lacksUnit(d) {
+		made.fault = "is " + d.String() + ", because a bare number means nanoseconds; give a unit, as in " +
+			"3600000*time.Millisecond, or round a computed time to milliseconds"
 	}
-	if c.messages != nil {
-		c.logf("warning: %s", message)
-	} else {
-		log.Print("shoal: warning: ", message)
-	}
+	return made
 }
 
-// warnOfOptions takes the options that a caller has given, without the defaults.
-func (c *Client) warnOfOptions(given []Option) {
-	var named optionSet
-	emptyBefore := false
-	for i := range given {
-		switch each := &given[i]; each.id {
-		case optTTL, optKeyTTL:
-			c.warnOfTTL(each)
-		case optBefore:
-			emptyBefore = each.text == ""
-		}
-		named |= 1 << given[i].id
-	}
-	if emptyBefore && named&(1<<optReverse) == 0 { // In reverse, it asks for the first page.
-		c.warnOnce("Before is empty, so the scan goes on to the last key; if you mean that, leave it out")
-	}
+// looksLikeUnixTime has a narrow range, so that round figures for "nearly for ever", such as 50 years, lie
+// outside it. Its first condition is for a machine whose clock was never set.
+func looksLikeUnixTime(d time.Duration) bool {
+	unixTime := time.Since(time.Unix(0, 0))
+	return d > year && d >= unixTime-day && d <= unixTime+year
 }
 
-func (c *Client) warnOfTTL(ttl *Option) {
-	// The range is narrow, so that round figures for "nearly for ever", such as 50 years, lie outside it.
-	if ahead := ttl.number - time.Now().UnixMilli(); ahead >= -day.Milliseconds() && ahead <= 365*day.Milliseconds() {
-		c.warnOnce("a ttl looks like a Unix time, but it takes a duration, so the expiry is decades away")
-	}
-	if ttl.lacksUnit {
-		c.warnOnce("a ttl of less than a second seems to lack its unit: 3600000 means nanoseconds; " +
-			"write time.Hour, or 3600000*time.Millisecond")
-	}
-}
-
-// lacksUnit reports whether d looks like whole seconds that were written as a bare number of milliseconds.
+// lacksUnit reports whether d looks like whole minutes that were written as a bare number of milliseconds.
 // A computed time, such as that of time.Until, is rarely so round.
 func lacksUnit(d time.Duration) bool {
-	return d < time.Second && d%1000 == 0 && d%time.Millisecond != 0
+	return d > time.Millisecond && d < time.Second && d%60_000 == 0 && d%time.Millisecond != 0
 }
 
-// warnOfLostPrefix notices a variable that should have held the Prefix of a drop.
-func (r *request) warnOfLostPrefix(given []Option) {
+// checkDropPrefix refuses a variable that should have held the Prefix of a drop.
+func (r *request) checkDropPrefix(given []Option) *Error {
+	if r.options.has(optPrefix) && r.options.prefix == "" {
+		return badRequest("the prefix of a drop is empty; leave the option out to drop all keys")
+	}
 	for i := range given {
 		if given[i].id == optNone && !r.options.has(optPrefix) {
-			r.client.warnOnce("a drop has a zero Option and no Prefix, so it deletes all keys; " +
-				"if you mean that, leave the option out")
+			return badRequest("a drop has a zero Option and no Prefix; give a Prefix, or no such option to drop all keys")
 		}
 	}
+	return nil
 }
 
-// warnOfContexts takes the items of a delete. They may be those of a put, whose values can be any bytes.
+// warnOfContexts takes the items of a delete. It only warns, because they may be those of a put, whose values
+// can be any bytes. Without a Logf it uses the standard logger, or nobody would learn of the mistake.
 func (c *Client) warnOfContexts(items []Item) {
+	const message = "warning: the Value of an Item looks like a causal context, but DeleteMany ignores it and " +
+		"removes all values; give a context as Option: Seen(context)"
 	for i := range items {
-		if items[i].Option.id == optNone && isContext(items[i].Value) {
-			c.warnOnce("the Value of an Item looks like a causal context, but DeleteMany ignores it and " +
-				"removes all values; give a context as Option: Seen(context)")
-			return
+		if items[i].Option.id != optNone || !isContext(items[i].Value) || c.hasWarned.Swap(true) {
+			continue
+		}
+		if c.messages != nil {
+			c.logf(message)
+		} else {
+			log.Print("shoal: ", message)
 		}
 	}
 }

@@ -75,7 +75,6 @@ func newOp(call string, name Name, change []byte, opts []Option, allowed optionS
 	if op.given, op.err = o.apply(call, opts, allowed); op.err != nil {
 		return op
 	}
-	name.registers.client.warnOfOptions(opts)
 	if bits.OnesCount64(uint64(op.given&ofConditions)) > 1 {
 		op.err = badRequest("%s takes only one of the conditions IfVersion, IfAbsent and IfExists", call)
 	}

@@ -14,16 +14,15 @@ import (
 // those and [W], [PW] and [DW]; a write uses R and PR only if it reads the key first.
 //
 // Durations are rounded up to milliseconds. One between 0 and a millisecond is refused, because
-// TTL(60), for example, would mean 60 nanoseconds. A ttl such as TTL(3600000) causes a warning (see
-// Config.Logf), and so does one that looks like a Unix time.
+// TTL(60), for example, would mean 60 nanoseconds. So is a ttl such as TTL(3600000), and one that looks
+// like a Unix time.
 type Option struct {
-	id        option
-	lacksUnit bool // of a duration
-	number    int64
-	text      string
-	bytes     []byte
-	function  any    // of OnOutage or Resume
-	fault     string // why the value of a query's option is refused
+	id       option
+	number   int64
+	text     string
+	bytes    []byte
+	function any    // of OnOutage or Resume
+	fault    string // why the value is refused
 }
 
 // Consistency chooses the quorums with one word, so it excludes [N], [R], [W], [PR] and [PW] in the
@@ -105,10 +104,10 @@ func Head() Option { return flag(optHead, true) }
 func ReturnValues() Option { return flag(optReturnBody, true) }
 
 // TTL makes the written value, or the new items of a data type, expire after d. 0 means never.
-func TTL(d time.Duration) Option { return duration(optTTL, d) }
+func TTL(d time.Duration) Option { return ttlOption(optTTL, d) }
 
 // KeyTTL makes a whole counter, set or map expire d after its last change. 0 ends that.
-func KeyTTL(d time.Duration) Option { return duration(optKeyTTL, d) }
+func KeyTTL(d time.Duration) Option { return ttlOption(optKeyTTL, d) }
 
 // ExpiresAt makes the new items of a data type expire at t. It excludes [TTL]. The zero time means
 // never.
@@ -176,7 +175,7 @@ func duration(id option, d time.Duration) Option {
 	if d != 0 && d < time.Millisecond {
 		return Option{id: id, number: -1, text: d.String()}
 	}
-	return Option{id: id, number: ceilMS(d), lacksUnit: lacksUnit(d)}
+	return Option{id: id, number: ceilMS(d)}
 }
 
 type option uint8
@@ -356,6 +355,9 @@ func (o *options) apply(call string, given []Option, allowed optionSet) (own opt
 		}
 		o.remove(optOverwrite)
 		o.context = usable(o.context, allowed&ofWrite == 0)
+	}
+	if own&(1<<optBefore) != 0 && o.before == "" && own&(1<<optReverse) == 0 { // In reverse, it asks for the first page.
+		return 0, badRequest("Before is empty; give a key, or leave it out for no upper bound")
 	}
 	if own&(1<<optExpires|1<<optKeepTTL) != 0 && own&(1<<optTTL) == 0 {
 		o.remove(optTTL)

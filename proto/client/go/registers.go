@@ -84,9 +84,7 @@ func (g *Registers) Delete(ctx context.Context, key string, opts ...Option) (ver
 func (g *Registers) Touch(ctx context.Context, key string, ttl time.Duration, opts ...Option) (version uint64, _ error) {
 	r, err := g.keyRequest(ctx, "Registers.Touch", key, opts, forRegisterWrite|ofRepeat)
 	if err == nil {
-		expiry := []Option{TTL(ttl)}
-		g.client.warnOfOptions(expiry)
-		_, err = r.options.apply("Registers.Touch", expiry, 1<<optTTL)
+		_, err = r.options.apply("Registers.Touch", []Option{TTL(ttl)}, 1<<optTTL)
 	}
 	if err == nil {
 		version, err = r.writeRegister(methodRegTouch)
@@ -220,8 +218,7 @@ func (g *Registers) Drop(ctx context.Context, opts ...Option) (int, error) {
 		return 0, r.finish(err)
 	}
 	r.options.put(optRegisters, 1)
-	r.warnOfLostPrefix(opts)
-	return r.drop()
+	return r.drop(opts)
 }
 
 func (r *request) getRegister() (Register, *Error) {

@@ -296,8 +296,10 @@ int shoal_register_modify(struct shoal *shoal, struct shoal_bytes bucket, struct
                     .ttl_ms = modifier ? modifier->ttl_ms : 0,
                     .timeout_ms = timeout_ms}};
 
-    if (!modifier || !modifier->decide || !ret_reply)
+    if (!shoal || !modifier || !modifier->decide || !ret_reply)
         return SHOAL_E_ARGUMENT;
+    if (handle_refuses_ttl(shoal, modifier->ttl_ms))
+        return SHOAL_E_TTL;
     for (unsigned conflicts = 0;; conflicts++) {
         int r = modify_once(shoal, write, modifier, ret_reply);
         uint64_t again_us;

@@ -12,6 +12,8 @@ int shoal_batch_submit(struct shoal *shoal, const struct shoal_request *request,
 
     if (!shoal || !request)
         return SHOAL_E_ARGUMENT;
+    if (handle_refuses_ttl(shoal, request->options.ttl_ms))
+        return SHOAL_E_TTL;
     r = client_submit_batched(&shoal->client, request, shoal_now_us(), &shoal->effects, &id);
     if (r == 0 && ret_id)
         *ret_id = id;
@@ -31,6 +33,8 @@ static int check(const struct many *many, size_t index)
 {
     const struct shoal_request request = request_at(many, index);
 
+    if (handle_refuses_ttl(many->shoal, request.options.ttl_ms))
+        return SHOAL_E_TTL;
     return pending_check_batched(&request);
 }
 

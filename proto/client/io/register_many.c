@@ -34,6 +34,8 @@ static int check(const struct many *many, size_t index)
     const struct shoal_register_request request = request_at(many, index);
     struct shoal_request plain;
 
+    if (handle_refuses_ttl(many->shoal, request.options.ttl_ms))
+        return SHOAL_E_TTL;
     return method_has_form(request.method, FORM_REGISTER_BATCHED)
                ? pending_check_register(&request, &plain)
                : SHOAL_E_ARGUMENT;

@@ -39,6 +39,12 @@ int secure_init(struct secure *secure, const struct shoal_tls *settings,
                                     settings->ca_file};
     const char *odd;
 
+    if (files.ca && !*files.ca) {
+        (void)snprintf(ret_error, SHOAL_ERROR_SIZE,
+                       "the name of the CA file is empty; name a file, or leave it out to trust "
+                       "the system's authorities");
+        return SHOAL_E_TLS;
+    }
     *secure = (struct secure){.read_as = tls_files_stamp(&files, false, &odd)};
     secure->context = tls_context_new(&files, false, ret_error);
     if (!secure->context)

@@ -2,15 +2,19 @@
  *
  * The calls of shoal_transaction.h. */
 #include "proto/client/io/handle.h"
+#include "proto/client/lib/transactions/requests.h"
 
 int shoal_commit_submit(struct shoal *shoal, const struct shoal_commit_request *request,
                         uint64_t *ret_id)
 {
     uint64_t id = 0;
-    const int r =
-        shoal ? client_submit_commit(&shoal->client, request, shoal_now_us(), &shoal->effects, &id)
-              : SHOAL_E_ARGUMENT;
+    int r;
 
+    if (!shoal)
+        return SHOAL_E_ARGUMENT;
+    if (!shoal->trusts_arguments && transactions_have_unix_time(request, shoal_unix_ms(shoal)))
+        return SHOAL_E_TTL;
+    r = client_submit_commit(&shoal->client, request, shoal_now_us(), &shoal->effects, &id);
     if (r == 0 && ret_id)
         *ret_id = id;
     return r;

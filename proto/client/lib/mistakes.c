@@ -18,6 +18,10 @@ static const char *naming_mistake(const struct shoal_options *options)
         return "`ttl_ms` is given, but `set` lacks SHOAL_OPTION_TTL_MS";
     if (options->lww && !(options->set & SHOAL_OPTION_LWW))
         return "`lww` is given, but `set` lacks SHOAL_OPTION_LWW";
+    if (options->retry && (options->set & SHOAL_OPTION_RETRY) &&
+        !(options->set & SHOAL_OPTION_REQUEST_ID))
+        return "`retry` would make a new write; give the `request_id` of the first attempt, and "
+               "name SHOAL_OPTION_REQUEST_ID in `set`";
     return NULL;
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/base/base.h"
 #include "proto/base/value_limit.h"
+#include "proto/client/lib/ttl.h"
 #include "proto/client/shoal.h"
 #include "proto/version.h"
 
@@ -25,6 +26,9 @@ const char *shoal_outcome_text(int outcome)
                            "of 1 to 31 bytes; failover needs routing",
         [SHOAL_E_QUERY] = "a query, or the fields of an index, may have at most 16,384 bytes; a "
                           "query must not be empty, and needs one string in UTF-8 for each `?`",
+        [SHOAL_E_TTL] = "ttl_ms " TTL_UNIX_TIME_TEXT,
+        [SHOAL_E_EMPTY] = "the prefix of a drop, `before` in a scan or the id of a cluster is "
+                          "empty, so it would restrict nothing; give a value, or leave it out",
     };
 
     if (outcome < 0)

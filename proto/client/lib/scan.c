@@ -27,6 +27,8 @@ int scan_add_pending(struct pending_table *table, const struct shoal_scan_reques
     }
     if (request->bucket.size == 0)
         return SHOAL_E_SIZE;
+    if (view_is_given_empty(request->before) && !request->reverse)
+        return SHOAL_E_EMPTY; /* in reverse, it asks for the first page */
     r = request->limit > SHOAL_SCAN_LIMIT_MAX ? SHOAL_E_OPTIONS : pending_check_contents(&plain);
     if (r == 0)
         r = pending_add_further(table, &plain, bounds, ARRAY_SIZE(bounds), now_us, ret_pending);

@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A check for the tool and the gateway, which can warn. libshoal itself writes to no stream. */
+ * Recognises a point in time that was given as a ttl, with which a value would stay for decades. */
 #pragma once
 
 #include "proto/base/base.h"
 
 #define TTL_YEAR_MS (365 * UINT64_C(86400000))
+/* Follows the name of the option. */
+#define TTL_UNIX_TIME_TEXT                                                                         \
+    "takes a duration, but this looks like a Unix time; subtract the present time, or give 0 for " \
+    "no expiry"
 
 /* The range is narrow, so that round figures for "nearly for ever", such as 50 years, pass. The
  * first condition is for a machine whose clock was never set. */

@@ -49,13 +49,6 @@ void http_header_number(struct http_request *request, const char *name, uint64_t
     add_number(begin_header(request, name), number);
 }
 
-void http_warn(struct http_request *request, const char *warning)
-{
-    text_add(begin_header(request, "Warning"), "299 - \"");
-    text_add(&request->headers, warning);
-    text_add(&request->headers, "\"");
-}
-
 void http_header_counts(struct http_request *request, struct shoal_counts counts)
 {
     if (counts.owners < 0 || counts.fallbacks < 0)

@@ -285,6 +285,7 @@ void http_batch(struct http_request *request)
         return;
     if (request->options.registers && request->options.plain.ttl_ms &&
         json_object_get(request->json, "get"))
-        http_warn(request, "ttl_ms has no effect on a get");
-    submit_all(request);
+        HTTP_BAD(request, "ttl_ms has no effect on a get; to change an expiry, PATCH the register");
+    else
+        submit_all(request);
 }

@@ -28,7 +28,6 @@
     "TOKEN, or as the password of Basic authentication"
 
 #define HTTP_MEMORY_IS_FULL "other large requests and answers fill the gateway's memory"
-#define HTTP_TTL_WARNING    "a ttl takes a duration, but this looks like a Unix time"
 
 /* The header Shoal-Context has this text if the real context would exceed a proxy's limit for
  * headers. If the header were left out, a client would send its next put without a context, and
@@ -202,8 +201,6 @@ void http_header(struct http_request *request, const char *name, struct bytes va
 void http_header_number(struct http_request *request, const char *name, uint64_t number);
 /* Adds the header Shoal-Unfit, if the node that answered is unfit. */
 void http_header_unfit(struct http_request *request, const struct shoal_reply *reply);
-/* Adds the header Warning of RFC 7234, section 5.5. The text must have no quotes. */
-void http_warn(struct http_request *request, const char *warning);
 /* Adds the headers Shoal-Owners and Shoal-Fallbacks, if the node has reported those counts. */
 void http_header_counts(struct http_request *request, struct shoal_counts counts);
 void http_header_context(struct http_request *request, struct shoal_bytes context);

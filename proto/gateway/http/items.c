@@ -4,7 +4,6 @@
  * alone says which members exist, and which of them go together. */
 #include "proto/gateway/http/items.h"
 
-#include "proto/client/lib/ttl.h"
 #include "proto/gateway/http/http.h"
 #include "proto/msgpack/write.h"
 #include "proto/wire/rpc_options.h"
@@ -171,13 +170,4 @@ struct shoal_snapshot_request json_items_snapshot(const struct json_items *items
                                            .names = (const void *)items->at.data,
                                            .name_count = items->count,
                                            .name_size = sizeof(struct shoal_name)};
-}
-
-bool ops_have_unix_time(const struct shoal_commit_request *commit, uint64_t now_ms)
-{
-    for (size_t i = 0; i < commit->op_count; i++) {
-        if (ttl_looks_like_unix_time(commit->ops[i].ttl_ms, now_ms))
-            return true;
-    }
-    return false;
 }

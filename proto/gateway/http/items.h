@@ -35,6 +35,3 @@ void json_items_fini(struct json_items *items);
 /* These return a request with the items, and without options. */
 struct shoal_commit_request json_items_commit(const struct json_items *items);
 struct shoal_snapshot_request json_items_snapshot(const struct json_items *items);
-
-/* Whether an op's ttl_ms is likely to be meant as a point in time (lib/ttl.h). */
-bool ops_have_unix_time(const struct shoal_commit_request *commit, uint64_t now_ms);

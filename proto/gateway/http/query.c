@@ -270,16 +270,19 @@ static bool read_headers(struct http_request *request, const char *accepted)
     return !key.data || reads || http_read_idempotency_key(request, key);
 }
 
-static void warn_of_mistakes(struct http_request *request)
+static bool check_for_mistakes(struct http_request *request)
 {
     const struct http_options *options = &request->options;
-    const uint64_t ttl_ms = MAX(options->plain.ttl_ms, options->key_ttl_ms);
+    const uint64_t now_ms = shoal_unix_ms(NULL);
 
-    if (ttl_ms && ttl_looks_like_unix_time(ttl_ms, shoal_unix_ms(NULL)))
-        http_warn(request, HTTP_TTL_WARNING);
+    if (ttl_looks_like_unix_time(options->plain.ttl_ms, now_ms))
+        return HTTP_BAD(request, "ttl_ms " TTL_UNIX_TIME_TEXT);
+    if (ttl_looks_like_unix_time(options->key_ttl_ms, now_ms))
+        return HTTP_BAD(request, "key_ttl_ms " TTL_UNIX_TIME_TEXT);
     /* In reverse, an empty bound asks for the first page. */
     if (options->before.data && options->before.size == 0 && !options->reverse)
-        http_warn(request, "before is empty, so the scan goes on to the last key");
+        return HTTP_BAD(request, "before is empty; give a key, or leave it out for no upper bound");
+    return true;
 }
 
 bool http_read_options(struct http_request *request, struct bytes query, const char *accepted,
@@ -295,6 +298,5 @@ bool http_read_options(struct http_request *request, struct bytes query, const c
         return HTTP_BAD(request, "consistency excludes n, r, w, pr and pw, whose place it takes");
     if (request->options.force)
         request->options.plain.set |= SHOAL_OPTION_FORCE;
-    warn_of_mistakes(request);
-    return finish_texts(request) && read_headers(request, accepted);
+    return check_for_mistakes(request) && finish_texts(request) && read_headers(request, accepted);
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Commits and snapshots of several registers. items.c reads their JSON. */
+#include "proto/client/lib/transactions/requests.h"
+#include "proto/client/lib/ttl.h"
 #include "proto/gateway/http/http.h"
 
 static bool read_items(struct http_request *request, enum rpc_method method)
@@ -58,8 +60,10 @@ void http_commit(struct http_request *request)
         http_answer(request, 204, NULL, shoal_view(NULL, 0));
         return;
     }
-    if (ops_have_unix_time(&commit, shoal_unix_ms(NULL)))
-        http_warn(request, HTTP_TTL_WARNING);
+    if (transactions_have_unix_time(&commit, shoal_unix_ms(NULL))) {
+        HTTP_BAD(request, "ttl_ms " TTL_UNIX_TIME_TEXT);
+        return;
+    }
     commit.timeout_ms = request->options.plain.timeout_ms;
     request->id_mask = http_commit_mask(&commit);
     memcpy(commit.retry_of, request->options.plain.request_id, SHOAL_REQUEST_ID_SIZE);

@@ -5,6 +5,7 @@
 #include "proto/base/memory.h"
 #include "proto/base/words.h"
 #include "proto/client/lib/client.h"
+#include "proto/client/lib/ttl.h"
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/tool/cli/help.h"
 #include "proto/tool/cli/lines.h"
@@ -464,6 +465,16 @@ static bool check(struct arguments *arguments, const unsigned *seen)
     return true;
 }
 
+static bool check_ttl_and_retry(const struct shoal_options *options)
+{
+    if (ttl_looks_like_unix_time(options->ttl_ms, shoal_unix_ms(NULL)))
+        return complain("--%s " TTL_UNIX_TIME_TEXT,
+                        options->set & SHOAL_OPTION_KEY_TTL_MS ? "key-ttl-ms" : "ttl-ms");
+    if (options->retry && !(options->set & SHOAL_OPTION_REQUEST_ID))
+        return complain("--retry would make a new write; give the first attempt's --request-id");
+    return true;
+}
+
 /* Adds the nodes of a list such as host:port,host:port. */
 static bool add_nodes(struct arguments *arguments, const char *text)
 {
@@ -499,10 +510,12 @@ static void choose_tls(struct arguments *arguments, const char *nodes)
     if ((nodes && strcasestr(nodes, "shoals://")) || (mode && strcmp(mode, "required") == 0))
         arguments->tls = true;
     for (unsigned i = 0; i < ARRAY_SIZE(settings); i++) {
+        const char *variable = getenv(settings[i].variable);
+
         if (*settings[i].value)
             arguments->tls = true;
-        else
-            *settings[i].value = getenv(settings[i].variable);
+        else if (variable && *variable)
+            *settings[i].value = variable;
     }
 }
 
@@ -631,7 +644,8 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
         return check_help_or_version(arguments);
     if (arguments->command == COMMAND_NONE)
         return complain("no command was given");
-    if (!check(arguments, seen) || !choose_zone(arguments) || !choose_level(arguments))
+    if (!check(arguments, seen) || !check_ttl_and_retry(&arguments->options) ||
+        !choose_zone(arguments) || !choose_level(arguments))
         return false;
     if (arguments->retry_seconds == UINT64_MAX)
         arguments->retry_seconds = default_retry_seconds(arguments);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * commit and snapshot. Their files have the same JSON as the gateway's requests. */
+#include "proto/client/lib/transactions/requests.h"
+#include "proto/client/lib/ttl.h"
 #include "proto/gateway/gateway.h"
 #include "proto/gateway/http/items.h"
 #include "proto/tool/cli/lines.h"
@@ -80,8 +82,8 @@ enum exit_code tool_commit(struct tool *tool)
         return TOOL_ERROR;
     request = json_items_commit(&items);
     request.timeout_ms = tool->arguments.options.timeout_ms;
-    if (ops_have_unix_time(&request, shoal_unix_ms(tool->shoal)))
-        tool_complain("warning: ttl_ms takes a duration, but this looks like a Unix time");
+    if (transactions_have_unix_time(&request, shoal_unix_ms(tool->shoal)))
+        return tool_complain("ttl_ms " TTL_UNIX_TIME_TEXT);
     r = items.count > 0 ? shoal_commit_call(tool->shoal, &request, &reply) : 0;
     if (r)
         return tool_refused(r);

@@ -97,6 +97,14 @@ async function methods() {
   await store.touch('one', lasting(5));
   await store.set('one', await store.get('one'));
   equal(await lifeOf('one'), 5);
+  const decades = Math.ceil(Date.now() / HOUR_MS); // the client itself would take this for a Unix time
+  const lasts = lasting(decades);
+  await store.set('far', lasts);
+  await store.set('far', lasts);
+  await store.touch('far', lasts);
+  await store.touch('far', lasting(decades + 1));
+  equal(await lifeOf('far'), decades + 1);
+  await store.destroy('far');
   equal(await promisify(store.length)(), 2);
   equal((await promisify(store.all)()).map(({ id, user }) => `${id} ${user}`).sort(), ['one ann', 'two undefined']);
   await store.set('two', lasting(-1));

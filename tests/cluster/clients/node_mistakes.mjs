@@ -63,15 +63,6 @@ async function listedVersions() {
   await rejects(registers.delete('listed', 'k', { ifMatch: entry.version }), Conflict);
 }
 
-async function missingConditions() {
-  await registers.put('w', 'k', '1', { ifAbsent: true, ifMatch: undefined, ttlMs: undefined });
-  await times(2, () => db.bucket('w').registers.put('k', '1', { ifMatch: undefined }));
-  await registers.add('w', 'k', 1, { max: null });
-  await db.changeSet('w', 's', { remove: 'a', context: undefined });
-  await registers.drop('w', { prefix: undefined });
-  equal(warnings.splice(0).map((text) => text.split("'")[1]), ['ifMatch', 'max', 'context', 'prefix']);
-}
-
 async function repeatedKeys() {
   const rows = Array.from({ length: 300 }, (_, i) => [`row${i % 2}`, i]);
   const results = await db.bucket('b', { codec: JSON }).putMany(rows, { overwrite: true, returnBody: true });
@@ -204,7 +195,7 @@ async function errorsNameTheirCaller() {
 }
 
 const scenarios = {
-  silence: [surplusArguments, listedVersions, missingConditions, repeatedKeys, endingAWatch, errorsNameTheirCaller],
+  silence: [surplusArguments, listedVersions, repeatedKeys, endingAWatch, errorsNameTheirCaller],
   contention: [turns, anotherClientGetsItsTurn, leavingTheLine, refusalsThatPassSoon, forgottenLocks, renewalsGoFirst],
 
   /** Prints what a watch tells, while the test kills and wipes the node. */

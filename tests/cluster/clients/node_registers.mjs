@@ -74,7 +74,7 @@ async function handles() {
   equal(listed.length, 5);
   equal(listed.find(({ key }) => `${key}` === 'u3'),
     { bucket: Buffer.from('users'), key: Buffer.from('u3'), value, version, expiresMs });
-  equal([await users.drop({ prefix: 'u3' }), await users.drop({ limit: 2 })], [1, 4]);
+  equal([await users.drop({ prefix: 'u3' }), await users.drop()], [1, 4]);
   equal([(await users.list().next()).done, (await db.get('users', 'plain')).values.length], [true, 1]);
 }
 

@@ -54,7 +54,7 @@ async function maps() {
   await rejects(change({ set: { visits: 'x' } }), WrongType);
   for (const set of ['ab', ['ab'], new Set(['ab'])]) await rejects(change({ set }), /an object or a Map/);
   await rejects(change({ set: { age: 5 } }), TypeError);
-  await rejects(change({ add: { visits: 1 }, retry: true }), /twice/);
+  await rejects(change({ add: { visits: 1 }, retry: true, requestId: Buffer.alloc(16, 1) }), /twice/);
   await rejects(change({ set: { a: Buffer.alloc(5 << 20), b: Buffer.alloc(5 << 20) } }), harmless(TooLarge, 'the change has'));
 }
 

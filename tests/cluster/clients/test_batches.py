@@ -230,7 +230,6 @@ def check_python_only(proxies):
         assert [len(each.values[0]) for each in db.get_many('large', ['k'] * 17)] == [MIB] * 17
 
 
-@pytest.mark.filterwarnings('error::RuntimeWarning')  # the library's own repeats are no mistakes
 def test_libraries_split_and_repeat_batches(cluster, patient_clients):
     proxies = behind_proxies(cluster)
     check_library(lambda nodes: python.Client(nodes), 'python', proxies)

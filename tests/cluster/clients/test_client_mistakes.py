@@ -8,6 +8,8 @@ import pytest
 from harness import mistakes
 from harness.client_tables import paragraphs
 from harness.cluster import wait_voting
+from harness.exports import export_of, imported
+from harness.redis_port import start
 
 pytestmark = pytest.mark.quick
 KEYS = {'a': 'a/1', 'b': 'b/1'}
@@ -72,3 +74,12 @@ def test_a_mistake_is_obeyed_refused_or_warned_of(cluster, way):
                 said is not None and word.lower() not in said.lower()):
             wrong.append(f'{title}: {outcome} {case["code"]}: got {got} {message} {warnings}')
     assert own and not wrong, '\n'.join(wrong)
+
+
+def test_redis_commands_and_imports_may_have_a_ttl_that_looks_like_a_unix_time(cluster):
+    (node,), gateway = start(cluster, names='a')
+    now = int(time.time() * 1000)
+    redis = gateway.connect()
+    assert redis('set', 'k', 'v', 'px', now) == 'OK' and abs(redis('pttl', 'k') - now) < 600_000
+    assert sum(imported(node, export_of(('k', {'value': 'v', 'expires_ms': 2 * now}))).values()) > 0
+    assert node.call('get', 'b', 'k')['values'] == [b'v']

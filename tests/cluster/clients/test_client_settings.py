@@ -64,7 +64,7 @@ def test_the_url_and_the_variables_give_a_level_and_a_zone(cluster, monkeypatch)
         monkeypatch.setenv(name, value)
     for db, level, zone in [(shoal.Client(), 'all', 'elsewhere'),
                             (shoal.Client.from_url(url), 'two', 'nowhere'),
-                            (shoal.Client.from_url(url, consistency='', zone='a'), None, 'a')]:
+                            (shoal.Client.from_url(url, consistency='one', zone='a'), 'one', 'a')]:
         with db:
             assert levels(proxies, db.get, 'b', 'k') == {level} and db._cluster.zone == zone
     for client, level, zone in [('new Client(null, ', 'all', 'elsewhere'),

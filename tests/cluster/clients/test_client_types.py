@@ -62,7 +62,7 @@ def check_maps(db, b):
     fails('TypeError', 'dict', db.change_map, b, 'm', add=['ab'])
     fails('TypeError', 'value', db.change_map, b, 'm', set={'age': 5})
     fails('BadRequest', 'twice', db.change_map, b, 'm', add={'visits': 1, b'visits': 1})
-    fails('BadRequest', 'twice', db.change_map, b, 'm', add={'visits': 1}, retry=True)
+    fails('BadRequest', 'twice', db.change_map, b, 'm', add={'visits': 1}, retry=True, request_id=b'1' * 16)
     fails('TooLarge', 'the change has', db.change_map, b, 'm', set=dict.fromkeys('ab', bytes(5 << 20)))
 
 

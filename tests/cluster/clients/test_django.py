@@ -75,6 +75,10 @@ def check_timeouts(db):
     cache.set('default', 1)
     cache.set('never', 1, None)
     cache.set('far', 1, 1e30)
+    decades = int(db.unix_ms() / 1000)  # the client itself would take this for a Unix time
+    cache.set('decades', 1, decades)
+    assert cache.set_many({'decades': 2}, decades) == [] and cache.touch('decades', decades)
+    assert expires_in(stored('decades'), decades * 1000)
     assert expires_in(stored('default'), 300_000) and not stored('never').expires_ms
     assert cache.touch('never', 3600) and cache.incr('never') == 2 and expires_in(stored('never'), HOUR_MS)
     assert cache.touch('never', None) and not stored('never').expires_ms and not cache.touch('absent')

@@ -4,7 +4,6 @@ import asyncio
 import collections
 import contextlib
 import gc
-import inspect
 import itertools
 import json
 import pickle
@@ -78,8 +77,7 @@ def check_handle(registers):
     assert (entry.value, entry.version) == ({'age': 2}, registers.get('ann').version)
     fails('BadRequest', 'prefix', registers.drop, prefix='')
     assert registers.drop(prefix='c') == 1 and registers.add('count').value == 1
-    with pytest.warns(RuntimeWarning, match='size of a page'):
-        assert registers.drop(limit=1) == 2 and not list(registers.list())
+    assert registers.drop() == 2 and not list(registers.list())
 
 
 def test_both_clients_have_all_calls(cluster):
@@ -107,31 +105,13 @@ def check_versions_of_a_listing(registers, b):
     assert (entry.value, entry.version) == (None, written.version) and expires_in(entry, HOUR_MS)
 
 
-def check_warnings(registers, b):
-    """An explicit None has no effect, as ever."""
-    with warnings.catch_warnings(record=True) as said:
-        warnings.simplefilter('always')
-        registers.put(b, 'n', '1', if_match=None, if_absent=None, ttl_ms=None)
-        assert registers.add(b, 'n', min=None, max=None, if_exists=None).value == 2
-        assert registers.drop(b, prefix=None) == 2 and registers.drop(b) == 0
-    caller = inspect.getfile(Awaiting) if isinstance(registers, Awaiting) else __file__
-    assert [str(each.message).partition('=')[0] for each in said if each.filename == caller] == [
-        'if_match', 'if_absent', 'min', 'max', 'if_exists', 'prefix']
-
-
 def test_no_condition_is_dropped_in_silence(cluster):
     node, = cluster.start('a')
     with shoal.Client(node.address) as db, asyncio.Runner() as runner:
         other = shoal.AsyncClient(node.address)
         for registers in db.registers, Awaiting(runner, other.registers):
             check_versions_of_a_listing(registers, 'b')
-            check_warnings(registers, 'b')
         runner.run(other.close())
-        with warnings.catch_warnings():
-            warnings.simplefilter('error')
-            fails('RuntimeWarning', 'context=None', db.change_set, 'b', 'k', remove='e', context=None)
-            fails('RuntimeWarning', 'if_match=None', db.bucket('b').registers.delete, 'k', if_match=None)
-            assert db.bucket('b').registers.drop() == 0
 
 
 def test_a_request_is_repeated_while_nodes_say_that_it_will_soon_succeed(cluster):

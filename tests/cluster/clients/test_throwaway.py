@@ -33,8 +33,8 @@ def test_drop(shoal_client):
     bucket.registers.put('a1', 'stays')
     pytest.raises(TypeError, bucket.drop, prefix=None)
     pytest.raises(shoal.BadRequest, bucket.drop, prefix='')
-    with pytest.warns(RuntimeWarning, match='size of a page'):
-        assert bucket.drop(prefix='a', limit=1, w=3) == 3
+    shoal_client.put_many('b', {f'a/{i}': 'v' for i in range(1000)})  # more than one page
+    assert bucket.drop(prefix='a', w=3) == 1003
 
     async def rest():
         async with shoal.AsyncClient() as db:
@@ -57,7 +57,8 @@ test('drop', async () => {
   await bucket.registers.put('a1', 'stays');
   await expect(bucket.drop({ prefix: undefined })).rejects.toThrow(TypeError);
   await expect(bucket.drop({ prefix: '' })).rejects.toThrow('prefix');
-  expect(await bucket.drop({ prefix: 'a', limit: 1, w: 3 })).toBe(2);
+  await bucket.putMany(Array.from({ length: 1000 }, (_, i) => [`a/${i}`, 'v'])); // more than one page
+  expect(await bucket.drop({ prefix: 'a', w: 3 })).toBe(1002);
   expect((await bucket.get('b1')).values).toStrictEqual([Buffer.from('v')]);
   expect(await bucket.registers.drop()).toBe(1);
 });

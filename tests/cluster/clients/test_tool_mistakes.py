@@ -67,7 +67,7 @@ def test_keys_values_and_names_may_still_look_like_flags(cluster, tool):
 
 def test_an_empty_value_that_lifts_a_limit_is_refused_or_warned_of(tool):
     tool('put b k v')
-    for line in 'list b --prefix', 'scan b --prefix', 'scan b --before', 'export b --prefix', \
+    for line in 'list b --prefix', 'scan b --prefix', 'export b --prefix', \
             'follow b --wait-ms 0 --prefix', 'list b --region':
         done = tool(f'{line} ""')
         assert f'warning: {line.split()[-1]} is empty' in done.stderr and 'k' in done.stdout, done
@@ -79,14 +79,15 @@ def test_an_empty_value_that_lifts_a_limit_is_refused_or_warned_of(tool):
     assert '--serve-certificate-file is empty' in said and 'clients need no certificate' in said
 
 
-def test_a_unix_time_as_a_ttl_is_warned_of(tool):
+def test_a_unix_time_as_a_ttl_is_refused(tool):
     now, day = int(time.time() * 1000), 86400_000
     for line in ('put b k v --ttl-ms', 'register put b k v --ttl-ms', 'register touch b k --ttl-ms',
                  'set add b s x --ttl-ms', 'map set b m f v --key-ttl-ms', 'load b - --ttl-ms'):
-        assert f'{line.split()[-1]} takes a duration' in tool(f'{line} {now + 60_000}').stderr
-    for ttl, warns in ((now - day // 2, True), (now + 364 * day, True), (now - 2 * day, False),
-                       (now + 366 * day, False), (0, False), (21 * day, False), (36500 * day, False)):
-        assert bool(tool(f'put b k v --ttl-ms {ttl}').stderr) == warns, ttl
+        assert f'{line.split()[-1]} takes a duration' in tool(f'{line} {now + 60_000}', code=2).stderr
+    for ttl in now - day // 2, now + 364 * day:
+        assert 'takes a duration' in tool(f'put b k v --ttl-ms {ttl}', code=2).stderr
+    for ttl in now - 2 * day, now + 366 * day, 0, 21 * day, 36500 * day:
+        assert not tool(f'put b k v --ttl-ms {ttl}').stderr
 
 
 def test_a_level_that_another_flag_turns_off_is_warned_of(tool):
@@ -113,7 +114,6 @@ def test_a_flag_without_its_effect_is_refused_or_warned_of(cluster, tool):
     tool('put b k v')
     tool(f'backup {backups}')
     for line, warning in (('put b k v --sibling --lww', 'despite --sibling'),
-                          ('put b k v --retry', 'a new write'),
                           (f'get b k --backup {backups} --head', '--backup ignores'),
                           ('drop b --prefix k --prefix x', '--prefix is repeated'),
                           (f'register put b r 2 --if-match 0 --if-match {version}', '--if-match is repeated'),

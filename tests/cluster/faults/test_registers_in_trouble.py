@@ -19,7 +19,7 @@ NODE_JS_DROP = """
 import assert from 'node:assert/strict';
 import { Client } from './lib/client.js';
 const db = new Client(process.argv[1], { timeoutMs: 30000 });
-await assert.rejects(db.registers.drop('js', { limit: 1 }),
+await assert.rejects(db.registers.drop('js'),
   { code: 'unavailable', mayApply: true, message: /may have missed registers, because too few/ });
 await db.close();
 """
@@ -155,7 +155,7 @@ def test_drops_delete_what_they_can_and_then_fail_if_too_few_owners_vote(cluster
     wait_whole([b, c, d])  # The libraries may ask any of them.
     with shoal.Client(c.address, timeout_ms=REQUEST_TIMEOUT_MS) as db:
         with pytest.raises(shoal.Unavailable, match='may have missed registers, because too few') as raised:
-            db.registers.drop('python', limit=1)
+            db.registers.drop('python')
     assert raised.value.may_apply
     execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS_DROP, c.address)
     gateway = redis_port.add_gateway(cluster, [c]).start()

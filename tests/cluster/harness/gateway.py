@@ -19,7 +19,7 @@ SPECIFICATION = pathlib.Path(__file__).parents[3] / 'proto/gateway/openapi.yaml'
 METHODS = 'get', 'put', 'post', 'patch', 'delete'
 # Those that an answer may have although the file does not name them.
 GENERAL_HEADERS = {'content-type', 'content-length', 'connection', 'date', 'cache-control', 'allow',
-                   'x-content-type-options', 'cross-origin-resource-policy', 'www-authenticate', 'warning'}
+                   'x-content-type-options', 'cross-origin-resource-policy', 'www-authenticate'}
 
 
 @functools.cache

@@ -149,9 +149,12 @@ func main() {
         b, g = db.Bucket(B), db.Registers(B)
         failed := &Error{Code: "ok"}
         if err := call(); err != nil && !errors.As(err, &failed) {
-            panic(err)
+            if !strings.Contains(err.Error(), "URL") { // Only the errors of Open have no code.
+                panic(err)
+            }
+            failed = &Error{Code: "refused", Message: err.Error()}
         }
-        if logged.Len() > 0 && !strings.Contains(logged.String(), "URL") { // Each client warns of its URL.
+        if logged.Len() > 0 {
             call()
         }
         warnings := strings.Split(logged.String(), "\\n")
@@ -222,8 +225,7 @@ static int call(struct shoal_request request)
 
 static int drop(struct shoal_bytes prefix, uint32_t set)
 {
-    return call((struct shoal_request){SHOAL_DROP, B, prefix,
-                                       .options = {.set = set, .n = set == SHOAL_OPTION_LIMIT}});
+    return call((struct shoal_request){SHOAL_DROP, B, prefix, .options = {.set = set}});
 }
 
 static int delete_with(struct shoal_bytes context, uint32_t set)
@@ -348,8 +350,7 @@ def run_http(cluster, node, cases):
         error = answer.json if answer.status >= 400 else {'code': 'ok', 'message': ''}
         if answer.status == 207:
             error = next(each['error'] for each in answer.json['results'] if 'error' in each)
-        yield (error['code'] + '?' * error.get('may_apply', False), error['message'],
-               answer.headers.get_all('Warning', []))
+        yield error['code'] + '?' * error.get('may_apply', False), error['message'], []
 
 
 def run_tool(cluster, node, cases):

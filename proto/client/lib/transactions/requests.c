@@ -3,6 +3,7 @@
 
 #include "proto/base/memory.h"
 #include "proto/client/lib/sized.h"
+#include "proto/client/lib/ttl.h"
 #include "proto/msgpack/read.h"
 
 #include <errno.h>
@@ -181,6 +182,25 @@ int transactions_add_commit(struct pending_table *table, const struct shoal_comm
     return add(table, SHOAL_REGISTER_COMMIT,
                (struct items){request.ops, request.op_count, request.op_size}, &home, now_us,
                ret_pending);
+}
+
+bool transactions_have_unix_time(const struct shoal_commit_request *given, uint64_t now_ms)
+{
+    struct shoal_commit_request request;
+    struct shoal_op op;
+
+    if (sized_copy(given, given ? given->size : 0, COMMIT_SIZE_MIN, &request, sizeof(request)) ||
+        !request.ops || request.op_count > UINT32_MAX)
+        return false;
+    for (size_t i = 0; i < request.op_count; i++) {
+        const struct items ops = {request.ops, request.op_count, request.op_size};
+
+        if (read_item(SHOAL_REGISTER_COMMIT, ops, i, &op))
+            return false;
+        if (ttl_looks_like_unix_time(op.ttl_ms, now_ms))
+            return true;
+    }
+    return false;
 }
 
 int transactions_add_snapshot(struct pending_table *table,

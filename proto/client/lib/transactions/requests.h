@@ -16,4 +16,7 @@ MUST_CHECK int transactions_add_snapshot(struct pending_table *table,
                                          const struct shoal_snapshot_request *given,
                                          uint64_t now_us, struct pending **ret_pending);
 
+/* Whether an op's ttl_ms is meant as a point in time (ttl.h). False for a malformed request. */
+bool transactions_have_unix_time(const struct shoal_commit_request *given, uint64_t now_ms);
+
 uint64_t transactions_item_count(const struct pending *pending);

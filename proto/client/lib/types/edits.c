@@ -134,10 +134,8 @@ void edits_complete(struct pending *pending, const struct shoal_change_request *
 {
     struct rpc_options *options = &pending->request.options;
 
-    pending->request.change =
-        (struct rpc_change){.type = (uint8_t)request->type,
-                            .counts = increments(request),
-                            .removes = removes(request)};
+    pending->request.change = (struct rpc_change){
+        .type = (uint8_t)request->type, .counts = increments(request), .removes = removes(request)};
     if (request->options.set & SHOAL_OPTION_KEY_TTL_MS) {
         options->key_ttl_ms = request->options.ttl_ms;
         options->set |= RPC_OPTION_KEY_TTL_MS;

@@ -174,9 +174,7 @@ export interface Codec<Value> {
 }
 
 /** Which keys a drop deletes, and at which level. To drop all keys, leave `prefix` out; an empty one is refused. */
-export interface DropOptions extends Omit<ListOptions, 'values' | 'returnBody'> {
-  /** The keys in one page. **It does not limit how many are deleted,** so it causes a warning. */
-  limit?: number;
+export interface DropOptions extends Omit<ListOptions, 'values' | 'returnBody' | 'limit'> {
   /** How many nodes must store each delete. See {@link WriteOptions.w}. */
   w?: RegionQuorum;
   /** How many owners must store each delete. See {@link WriteOptions.pw}. */
@@ -384,11 +382,8 @@ export type RegisterPuts<Input = Data> = Iterable<readonly [Data, Input] | reado
 export type RegisterDeletes = Iterable<Data | readonly [Data, number]>;
 /** Which registers a listing yields. It takes no level, and reads a majority of the owners. */
 export type RegisterListOptions = Omit<ListOptions, 'consistency' | 'r' | 'returnBody'>;
-/**
- * Which registers a drop deletes. Without a `prefix`, it deletes all of the bucket. So does an empty or undefined one,
- * with a warning. `limit` causes a warning too, because it is only the size of a page.
- */
-export type RegisterDropOptions = Omit<RegisterListOptions, 'values'>;
+/** Which registers a drop deletes. To drop all of the bucket, leave `prefix` out; an empty or undefined one is refused. */
+export type RegisterDropOptions = Omit<RegisterListOptions, 'values' | 'limit'>;
 
 /** Gets null for an absent register, and returns null to delete. */
 export type Change<Value, Input> = (value: Value | null) => Input | null | Promise<Input | null>;

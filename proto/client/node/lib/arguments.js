@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // JavaScript drops surplus arguments in silence. Here each argument takes effect or is a TypeError.
 import { isProxy } from 'node:util/types';
-import { warnOnce } from './errors.js';
 
 const OPTIONS_TAGS = ['[object Object]', '[object Module]'];
 const FUNCTION_OPTIONS = ['onRequest', 'onOutage', 'known'];
@@ -36,19 +35,21 @@ function isLiteral(object) {
 function undeclared(options, name) {
   try {
     return name in Object.prototype ? undefined : options[name];
-  } catch {
-    return warnOnce('the options are a Proxy that throws for some names, so those options count as not given');
+  } catch (cause) {
+    throw new TypeError(`the options are a Proxy that throws for '${name}'; give a plain object`, { cause });
   }
 }
 
 /**
- * The options that Object.entries misses. An unknown one is not refused, because a class may have other members.
+ * The options that Object.entries misses. Methods, and names that begin with `_`, are a class's own business.
  * @param {any} options @param {readonly string[]} known @returns {[string, any][]}
  */
 function hiddenOptions(options, known) {
   const hidden = hiddenNames(options);
-  for (const name of hidden.filter((each) => !known.includes(each) && !each.startsWith('_'))) {
-    warnOnce(`the options have a getter or an inherited property '${name}', which this call does not know and ignores`);
+  const unknown = hidden.find((each) => !known.includes(each) && !each.startsWith('_'));
+  if (unknown) {
+    throw new TypeError(`unknown option '${unknown}', which is a getter or inherited; give a plain object with only ` +
+      `these: ${known.join(', ')}`);
   }
   const proxy = isProxy(options);
   return known.flatMap((name) => {

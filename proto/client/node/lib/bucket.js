@@ -2,7 +2,7 @@
 // A handle for one bucket, with default options and decoded values; index.d.ts describes it.
 import { joined, refuseSurplus } from './arguments.js';
 import { toFields } from './data_types.js';
-import { ShoalError, warnOnce } from './errors.js';
+import { ShoalError } from './errors.js';
 import { DECODE } from './following/follower.js';
 import { entryOf, several } from './batches/many.js';
 import { yieldDefaults } from './levels.js';
@@ -237,7 +237,7 @@ export class Bucket {
       const merged = await merge(this.#decoded({ values }).values);
       const bytes = this.#codec.encode(merged);
       if (merged === undefined && bytes !== undefined) { // otherwise the put refuses it
-        warnOnce("the function of update has returned undefined, which replaces the key's values; return the new value");
+        throw new TypeError('the function of update has returned undefined; return the new value');
       }
       return bytes;
     };
@@ -321,14 +321,14 @@ export class Bucket {
     if (expiresMs !== undefined) delete defaults.ttlMs;
     if (context) delete defaults.overwrite;
     if (defaults.overwrite && 'context' in own && !('overwrite' in given(own))) {
-      warnOnce(`option 'context' of put is ${own.context}, so the handle's 'overwrite' replaces all values; ` +
-        'if you mean that, leave the option out');
+      throw new TypeError(`option 'context' is ${own.context}, so the handle's 'overwrite' would replace all values; ` +
+        'give a context, or leave it out');
     }
     if (method === 'scan') checkCodec(this.#codec, own);
     if (own.registers) delete defaults.consistency; // It is meant for the handle's plain keys.
     if (method === 'list') delete defaults.returnBody;
     // The `r` of a listing counts only its own region.
-    if (KNOWN[method].includes('limit') && /^(global|each)_quorum$/i.test(defaults.r)) defaults.r = 'quorum';
+    if (KNOWN[method].includes('prefix') && /^(global|each)_quorum$/i.test(defaults.r)) defaults.r = 'quorum';
     if (((method === 'put' || method === 'putMany') && !overwrite) || (method === 'delete' && context)) {
       delete defaults.r; // a node refuses read quorums in a request that reads nothing
       delete defaults.pr;

@@ -214,7 +214,6 @@ export class Client {
   /** @type {Api['drop']} */
   async drop(bucket, options) {
     const checked = protocolOptions('drop', options);
-    if (checked.prefix) toBytes('prefix', checked.prefix, 1, 1024); // an empty variable must not drop all keys
     return drop((sent) => this.#request(null, sent), bucket, checked);
   }
 

@@ -3,7 +3,7 @@
 import { isMap, isUint8Array } from 'node:util/types';
 import { hiddenNames } from './arguments.js';
 import { counted } from './counts.js';
-import { errorOf, warnOnce } from './errors.js';
+import { errorOf } from './errors.js';
 import { Output } from './msgpack.js';
 import { exact, toBytes, toInt64 } from './options.js';
 
@@ -46,7 +46,7 @@ export function toFields(part, fields, convert) {
     throw new TypeError(`'${part}' must be an object or a Map`);
   }
   if (!isMap(fields) && hiddenNames(fields).length > 0) {
-    warnOnce(`'${part}' has getters or inherited properties, which do not become fields; give a plain object or a Map`);
+    throw new TypeError(`'${part}' has getters or inherited properties, which would be lost; give a plain object or a Map`);
   }
   return new Map(limited(isMap(fields) ? fields : Object.entries(fields), ([name, content]) =>
     /** @type {const} */ ([toName(part, name), convert(content)])));

@@ -102,15 +102,6 @@ export function warn(message) {
   process.emitWarning(message, 'ShoalWarning');
 }
 
-/** @type {Set<string>} */
-const reported = new Set();
-
-/** For a mistake in a call. The message must hold no data, because each one is kept. @param {string} message */
-export function warnOnce(message) {
-  if (!reported.has(message)) warn(message);
-  reported.add(message);
-}
-
 /** The codes of temporary errors. */
 export const TEMPORARY = ['unreachable', 'unavailable', 'incomplete', 'timeout', 'unknown', 'overloaded', 'not_ready'];
 

@@ -5,7 +5,7 @@ import { refuseSurplus } from './arguments.js';
 import { now } from './clock.js';
 import { drop } from './drop.js';
 import { Conflict, Timeout, errorOf, incompleteWarner } from './errors.js';
-import { checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
+import { AnyTtl, anyTtl, checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
 import { manyRegisters } from './batches/register_many.js';
 import { RegisterWrite } from './register_write.js';
 import { scan } from './scan.js';
@@ -126,7 +126,10 @@ export class Registers {
 
   /** @type {Api['touch']} */
   async touch(bucket, key, options) {
-    if (typeof options?.ttlMs !== 'number') throw new TypeError("touch needs the option 'ttlMs'; 0 means never");
+    const ttlMs = /** @type {unknown} */ (options?.ttlMs);
+    if (typeof ttlMs !== 'number' && !(ttlMs instanceof AnyTtl)) {
+      throw new TypeError("touch needs the option 'ttlMs'; 0 means never");
+    }
     return this.#write('register_touch', [bucket, key], [], options, versionOf);
   }
 
@@ -221,7 +224,7 @@ export class Registers {
     try {
       if (changed === null) return { value: null, ...await this.delete(...names, { ifMatch, ...left() }) };
       const value = toBytes('value', changed, 0, 8 << 20);
-      return { value, ...await this.put(...names, value, { ifMatch, ttlMs, ...left() }) };
+      return { value, ...await this.put(...names, value, { ifMatch, ttlMs: ttlMs && anyTtl(ttlMs), ...left() }) };
     } catch (error) {
       if (!(error instanceof Conflict)) throw error;
     }

@@ -3,7 +3,7 @@
 // session may create its register, so no request can bring a destroyed session back.
 import { checkCount } from './arguments.js';
 import { Conflict, errorOf } from './errors.js';
-import { protocolOptions } from './options.js';
+import { anyTtl, protocolOptions } from './options.js';
 
 /** @import { Client, Register, SessionStoreOptions } from '../index.js' */
 /** @import { ShoalError } from './errors.js' */
@@ -105,9 +105,9 @@ class Sessions {
     await this.#creations.get(id);
     const [dateMs, [mark]] = [dateOf(session), this.#marksOf(id, session)];
     if (!dateMs || (mark && !(Math.abs(dateMs - mark.savedMs) <= 2 * COOKIE_PRECISION_MS))) {
-      await this.#registers.touch(id, { ttlMs }).catch(ignoreConflict);
+      await this.#registers.touch(id, { ttlMs: anyTtl(ttlMs) }).catch(ignoreConflict);
     } else { // `get` might not notice such a small change of the expiry
-      await this.#registers.modify(id, (stored) => stored && withDate(stored, dateMs), { ttlMs });
+      await this.#registers.modify(id, (stored) => stored && withDate(stored, dateMs), { ttlMs: anyTtl(ttlMs) });
     }
   }
 
@@ -145,7 +145,7 @@ class Sessions {
 
   /** @param {string} id @param {string} text @param {number} ttlMs */
   async #replace(id, text, ttlMs) {
-    await this.#registers.put(id, text, { ifExists: true, ttlMs }).catch(ignoreConflict);
+    await this.#registers.put(id, text, { ifExists: true, ttlMs: anyTtl(ttlMs) }).catch(ignoreConflict);
   }
 
   /**
@@ -155,7 +155,7 @@ class Sessions {
   async #create(id, text, ttlMs, known) {
     if (known.length > 0 && !this.#client.clusterId) await this.#client.ping();
     if (known.some(({ client }) => client.clusterId === this.#client.clusterId)) await this.#replace(id, text, ttlMs);
-    else await this.#registers.put(id, text, { ttlMs });
+    else await this.#registers.put(id, text, { ttlMs: anyTtl(ttlMs) });
   }
 
   /** Returns the session's marks that have this id and this bucket. @param {string} id @param {Session} session */

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a client's settings from its arguments, a URL or the environment.
 import { closeSync, openSync, readSync } from 'node:fs';
-import { warnOnce } from './errors.js';
 import { holdsSecret, splitAddress } from './layout.js';
 import { toLevel } from './levels.js';
 
@@ -59,7 +58,7 @@ export function parseUrl(url) {
     } else {
       throw new TypeError(`timeout_ms in the URL must be a number, not '${value}'`);
     }
-    if (value !== settings.get(name)) warnOnce(`the URL has several values for ${name}, and only the last one counts`);
+    if (value !== settings.get(name)) throw new TypeError(`the URL has several values for ${name}; give only one`);
   }
   return { nodes: withPorts(decodeURIComponent(match[2])), options, tls: SECURE.test(match[0]) };
 }

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './clock.js';
 import { Conflict, ShoalError, errorOf } from './errors.js';
 import { placesOf, toOps, toReads } from './ops.js';
-import { KNOWN, checkTimeout, literal, protocolOptions } from './options.js';
+import { checkTimeout, protocolOptions } from './options.js';
 import { RegisterWrite } from './register_write.js';
 import { inTime, registerOf } from './registers.js';
 
@@ -96,9 +96,7 @@ export class Transactions {
 
   /** @param {unknown} given @param {Options} [options] */
   async commit(given, options) {
-    const [ops, own] = [toOps(given, 'commit takes'), literal(KNOWN.register_commit, options)];
-    if (own.retry && !own.requestId) throw errorOf('bad_request', 'retry needs a requestId');
-    const checked = protocolOptions('register_commit', own);
+    const [ops, checked] = [toOps(given, 'commit takes'), protocolOptions('register_commit', options)];
     if (checked.request_id) checked.retry = true; // without it, an op can conflict with the effect of the first attempt
     try {
       if (ops.length > 0) await this.#send('register_commit', ops, checked, () => undefined);

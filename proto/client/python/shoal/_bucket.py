@@ -85,8 +85,8 @@ class _Handle:
             defaults['r'] = 'quorum'  # the `r` of a listing counts only its own region
         overwrites = checked.get('overwrite', defaults.get('overwrite'))
         if overwrites and 'overwrite' not in checked and given.get('context', b'') is None:
-            warn("context=None lets the handle's overwrite replace all values; give a context, or leave it "
-                 'out')
+            raise TypeError("context=None would let the handle's overwrite replace all values; give a "
+                            'context, or leave it out')
         puts = method in ('put', 'put_many')
         if (puts and not overwrites) or (method == 'delete' and 'context' in checked):
             defaults.pop('r', None)  # a node refuses read quorums in a request that reads nothing

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Generic, TypeVar
 
-from ._errors import error_of, warn
+from ._errors import error_of
 from ._options import Options, to_bytes
 from ._query import take_query
 from ._request import Request
@@ -38,7 +38,7 @@ class Scan(Generic[E]):
             if isinstance(prefix, bytes) and not prefix:  # the default; nodes refuse a query with a prefix
                 del self._options['prefix']
         elif self._options.get('before') == b'' and not reverse:  # in reverse, it asks for the first page
-            warn('an empty `before` sets no bound, so the scan goes on to the last key; give a key, or None')
+            raise error_of('bad_request', '`before` is empty; give a key, or None for no upper bound')
         self.done = limit == 0
 
     def next_page(self, request: Request) -> Request:

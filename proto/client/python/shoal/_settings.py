@@ -8,7 +8,7 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote
 
 from ._cluster import Regions, log
-from ._errors import ShoalError, warn
+from ._errors import ShoalError
 from ._layout import holds_secret, split_address
 from ._levels import to_level
 
@@ -63,7 +63,7 @@ def parse_url(url: str) -> tuple[list[str], dict[str, Any]]:
         if name == 'timeout_ms' and not value.isdecimal():
             raise ValueError(f'timeout_ms in the URL must be a number, not {value!r}')
         if str(given.get(name, value)) != value:
-            warn(f'the URL has several values for {name}, and only the last one counts')
+            raise ValueError(f'the URL has several values for {name}; give only one')
         given[name] = int(value) if name == 'timeout_ms' else value
     return _with_ports(unquote(match[2])), given
 
@@ -105,13 +105,12 @@ def parse_zone(zone: str | None) -> str:
 
 
 def parse_level(consistency: str | None) -> str:
-    """None comes from the variable. Empty: the client has no default level."""
+    """None comes from the variable. The result is empty if the client has no default level."""
     if not isinstance(consistency, str | None):
         raise TypeError(f"consistency cannot be {type(consistency).__name__}; name a level, such as 'quorum'")
     word = (os.environ.get('SHOAL_CLIENT_CONSISTENCY', '') if consistency is None else consistency).strip()
     if not word and consistency is not None:
-        warn('consistency is empty, so the client has no default level, not even that of '
-             'SHOAL_CLIENT_CONSISTENCY; name a level, or leave it out')
+        raise ValueError("consistency is empty; name a level, such as 'quorum', or leave it out")
     try:
         return word and to_level(word)
     except ShoalError as error:

@@ -98,7 +98,8 @@ static int outcome_of(struct shoal_change_request request)
 static void test_a_change_that_would_lose_a_part_is_refused(void **state)
 {
     const struct shoal_edit set = {.action = SHOAL_EDIT_SET}, add = {.action = SHOAL_EDIT_ADD};
-    const struct shoal_options retry = {.set = SHOAL_OPTION_RETRY, .retry = true};
+    const struct shoal_options retry = {
+        .set = SHOAL_OPTION_RETRY | SHOAL_OPTION_REQUEST_ID, .retry = true, .request_id = {1}};
     const struct {
         int outcome;
         struct shoal_change_request request;

@@ -321,7 +321,7 @@ static void test_only_a_buckets_own_write_quorum_ends_a_drop_in_doubt(void **sta
 
         start_with_section(&f, row->general_dw, row->option, row->number);
         f.client.level = i % 2 ? CONSISTENCY_SLOPPY_QUORUM : CONSISTENCY_NONE;
-        (void)submit(&f, SHOAL_DROP, "");
+        (void)submit(&f, SHOAL_DROP, "k");
         refuse_next(&f, RPC_UNKNOWN, 1);
         assert_int_equal(client_under_way(&f.client), row->repeats);
         finish(&f);

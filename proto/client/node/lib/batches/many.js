@@ -6,7 +6,7 @@ import { isUint8Array } from 'node:util/types';
 import { batcher } from './bundle.js';
 import { isContext } from '../contexts.js';
 import { withCounts } from '../counts.js';
-import { ShoalError, errorOf, warnOnce } from '../errors.js';
+import { ShoalError, errorOf, warn } from '../errors.js';
 import { checkTimeout, protocolOptions, splitOptions, toBytes } from '../options.js';
 
 /** @import { Data } from '../../index.js' */
@@ -17,6 +17,8 @@ import { checkTimeout, protocolOptions, splitOptions, toBytes } from '../options
 
 const SLICE_KEYS = 1000; // the most keys under way; this many failures in a row end the call
 const SLICE_BYTES = 8 << 20;
+
+let hasWarned = false; // of a key that looks like a context
 
 /** @param {Iterable<any>} items */
 export function several(items) {
@@ -37,7 +39,7 @@ function itemOf(method, given, shared) {
   if (method === 'put') {
     const [key, value, context] = entryOf(given);
     if (shared.overwrite && given.length === 3 && (context === undefined || context === null)) {
-      warnOnce(`an entry of putMany has the context ${context}, so it overwrites its key; if you mean that, write [key, value]`);
+      throw new TypeError(`an entry with the context ${context} would overwrite its key; give a context, or write [key, value]`);
     }
     return {
       key: toBytes('key', key, 1, 1024), value: toBytes('value', value, 0, 8 << 20), own: protocolOptions(method, { context }),
@@ -57,7 +59,9 @@ function checkForContexts(entries) {
   if (first === 1 && entries.length === 2 && !Array.isArray(entries[0])) {
     throw new TypeError('a context stands in the place of a key; write one entry as [[key, context]]');
   }
-  if (first >= 0) warnOnce('a key of deleteMany looks like a context; if it is one, write [[key, context]]');
+  if (first < 0 || hasWarned) return;
+  hasWarned = true;
+  warn('a key of deleteMany looks like a context; if it is one, write [[key, context]]');
 }
 
 /**

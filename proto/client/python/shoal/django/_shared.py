@@ -9,6 +9,7 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 
 from .. import BucketRegisters, Client, ShoalError
+from .._options import AnyTtl
 
 CACHE_BUCKET, SESSIONS_BUCKET = 'django-cache', 'django-sessions'
 IGNORE_OUTAGES = 'IGNORE_EXCEPTIONS'  # as django-redis names it; only for the cache
@@ -46,7 +47,8 @@ def sessions_bucket() -> str:
 
 
 def ttl_ms(seconds: float) -> int:
-    return math.ceil(min(seconds * 1000, _TTL_MAX_MS))
+    """Django allows any timeout, even one that looks like a Unix time."""
+    return AnyTtl(math.ceil(min(seconds * 1000, _TTL_MAX_MS)))
 
 
 def in_thread(name: str) -> Callable[..., Awaitable[Any]]:
