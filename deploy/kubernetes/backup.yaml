@@ -3,7 +3,7 @@
 # A backup every ten minutes (manual/operate/backup.md). Make a token, add it to the nodes as README.md says in
 # "Changing tokens or keys", and list this file in kustomization.yaml:
 #
-#   shoald --make-token backup --allow read >>clients 2>backup.token
+#   shoald --make-token backup --allow read --token-file backup.token >>clients
 #   kubectl -n shoal create secret generic shoal-backup --from-file=backup.token
 #
 # `kubectl delete -k` would delete the volume too, so create that apart. Choose its size, and a

@@ -143,3 +143,10 @@ def test_each_excuse_of_the_simulator_quotes_the_manual_and_is_used():
     texts = {page: ' '.join(re.sub(r'\]\(.*?\)|[*[]', '', read(path)).split())
              for page, path in paths.items()}
     assert [(name, paths[page]) for name, page, sentence in rows if sentence not in texts[page]] == []
+
+
+def test_no_destructive_command_takes_a_word_that_may_be_empty():
+    """Without that word, `git push` deletes a branch, and `docker compose kill` kills all nodes."""
+    destroys = r'(?:git push|npm install|(?<!-)\b(?:rm|kill|pause|wipe|drop|delete)) '
+    unguarded = r'[^`&|;\n]*\$(?:\(|(?!tgz)\w|\{\w+\})'  # $tgz stands behind the && of its own command
+    assert not [(page, found) for page in pages() for found in re.findall(destroys + unguarded, read(page))]
