@@ -37,7 +37,7 @@ METHODS = [
 ]
 # Neither package offers these for the method. They call `return_body` of a scan `values`.
 MISSING = {'scan': {'return_body'}, 'change': {'explain'}, 'put_many': {'retry'}, 'delete_many': {'retry'},
-           'register_delete': {'after_version'}}
+           'register_delete': {'after_version'}, 'drop': {'limit'}}
 
 
 def accepted(node, method, parameters):
