@@ -170,7 +170,8 @@ def test_the_libraries_declare_groups(cluster):
             db.declare_groups(name, '/')
             db.declare_groups(name, '/')
             assert not fails('Unavailable', 'cannot be changed', db.declare_groups, name, ':').may_apply
-            assert not fails('Unavailable', 'only an empty bucket', db.declare_groups, 'used', '/').may_apply
+            error = fails('Unavailable', 'only an empty bucket', db.declare_groups, 'used', '/')
+            assert not error.may_apply and error.details['reason'] == 'not_empty'
             fails('BadRequest', 'separator', db.declare_groups, 'other', '::')
         assert f'bucket {name} has groups' in command(nodes[0], 'group')
 
