@@ -81,12 +81,17 @@ static bool begins_with_word(const char *text, const char *word)
     return *text == '\0' || *text == ' ' || *text == ',';
 }
 
-/* Whether the field is written with a direction, as in -created, "created DESC" or created:asc. */
-static bool has_direction(const struct indexed *indexed, const struct index_field *order_by)
+/* Whether `order_by` is written with a direction, as in -created, "created DESC" or created:asc. */
+static bool has_direction(const struct indexed *indexed, const struct query_text *text)
 {
-    const struct name name = name_of(order_by);
-    bool has_one = name.text[0] == '-';
+    struct index_field asked[INDEX_FIELDS_MAX];
+    struct name name;
+    bool has_one;
 
+    if (index_fields_decode(buffer_bytes(&text->fields), asked) == text->equalities)
+        return false;
+    name = name_of(&asked[text->equalities]);
+    has_one = name.text[0] == '-';
     for (const char *at = name.text; (at = strpbrk(at, " :")); at++)
         has_one |= begins_with_word(at + 1, "asc") || begins_with_word(at + 1, "desc");
     return has_one && !is_indexed(indexed, name.text);
@@ -100,7 +105,7 @@ static void write_advice(const struct indexed *indexed, const struct query_text 
     const char *meant = NULL;
     int size;
 
-    if (count > text->equalities && has_direction(indexed, &asked[text->equalities])) {
+    if (has_direction(indexed, text)) {
         (void)snprintf(ret_advice, RPC_MESSAGE_SIZE_MAX,
                        "name only the field; for a descending order, add the option reverse");
         return;
@@ -144,6 +149,15 @@ static void append_indexes(struct buffer *list, const struct indexed *indexed, s
     (void)snprintf(rest, sizeof(rest), list->size > 0 ? " and %u more" : "%u", left_out);
     if (left_out > 0 || indexed->count == 0)
         append_text(list, left_out > 0 ? rest : "none");
+}
+
+bool no_index_advises_one(const struct indexes *indexes, struct bytes bucket,
+                          const struct query_text *text)
+{
+    struct indexed indexed;
+
+    find_indexed(indexes, bucket, &indexed);
+    return !has_direction(&indexed, text);
 }
 
 void no_index_refuse(const struct indexes *indexes, struct bytes bucket,

@@ -12,3 +12,6 @@
 void no_index_refuse(const struct indexes *indexes, struct bytes bucket,
                      const struct query_text *text, const char *declaration,
                      struct rpc_refusal *ret_refusal);
+/* Whether that refusal advises a declaration. It does not if the query itself is at fault. */
+bool no_index_advises_one(const struct indexes *indexes, struct bytes bucket,
+                          const struct query_text *text);

@@ -24,7 +24,9 @@ struct query {
     struct map shown; /* by the digest of a key: how the page has shown it */
 };
 
-/* Chooses the index, and finds the range. Returns NULL if it refuses the request. */
+/* Chooses the index, and finds the range. Returns NULL if it refuses the request. If the refusal
+ * advises a new index, its fields are packed into `ret_needed` as an array. */
 struct query *query_plan(const struct indexes *indexes, struct bytes bucket,
-                         const struct rpc_options *options, struct rpc_refusal *ret_refusal);
+                         const struct rpc_options *options, struct buffer *ret_needed,
+                         struct rpc_refusal *ret_refusal);
 void query_free(struct query *query);

@@ -5,6 +5,7 @@
 #include "node/listing/query.h"
 #include "node/listing/query_text.h"
 #include "proto/base/memory.h"
+#include "proto/msgpack/write.h"
 #include "proto/wire/rpc_options.h"
 
 #include <stdio.h>
@@ -121,6 +122,23 @@ static void refuse_without_index(const struct indexes *indexes, struct bytes buc
     no_index_refuse(indexes, bucket, text, declaration, why);
 }
 
+static void pack_needed(const struct indexes *indexes, struct bytes bucket,
+                        const struct query_text *text, struct buffer *needed)
+{
+    const struct field_list asked = list_of(buffer_bytes(&text->fields));
+
+    pack_array(needed, asked.count);
+    for (unsigned i = 0; i < asked.count; i++) {
+        const struct index_field *field = &asked.at[i];
+        char name[INDEX_PATH_SIZE_MAX + sizeof("[]")];
+
+        (void)snprintf(name, sizeof(name), "%.*s%s", (int)field->path.size,
+                       (const char *)field->path.data,
+                       is_known_array(indexes, bucket, field) ? "[]" : "");
+        pack_str(needed, name);
+    }
+}
+
 /* Of the indexes that fit, takes the one that the cursor belongs to. Without a cursor it takes the
  * one with the fewest fields, and of those the oldest. */
 static int choose_index(const struct indexes *indexes, struct bytes bucket,
@@ -211,13 +229,16 @@ static void find_range(const struct query_text *text, struct query *query)
 }
 
 struct query *query_plan(const struct indexes *indexes, struct bytes bucket,
-                         const struct rpc_options *options, struct rpc_refusal *ret_refusal)
+                         const struct rpc_options *options, struct buffer *ret_needed,
+                         struct rpc_refusal *ret_refusal)
 {
     CLEANUP(query_text_fini) struct query_text text = {0};
     struct query *query = mem_alloc(sizeof(*query));
 
     if (query_text_read(options->query, &text, ret_refusal) != 0 ||
         choose_index(indexes, bucket, options, &text, query, ret_refusal) != 0) {
+        if (ret_refusal->reason == REASON_NO_INDEX && no_index_advises_one(indexes, bucket, &text))
+            pack_needed(indexes, bucket, &text, ret_needed);
         query_free(query);
         return NULL;
     }

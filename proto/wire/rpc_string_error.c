@@ -14,7 +14,7 @@ static void append(struct buffer *text, const char *separator, struct bytes byte
     buffer_append(text, bytes.data, bytes.size);
 }
 
-/* Stops at a nested value, which only a later version could send. */
+/* Stops at a nested value. Those come last. */
 static void append_details(struct buffer *text, struct bytes details)
 {
     struct reader reader = {.rest = details};

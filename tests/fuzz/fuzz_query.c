@@ -34,6 +34,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct indexes indexes = {.count = ARRAY_SIZE(at), .at = at};
     const uint8_t *end = memchr(data, '\n', size);
     struct rpc_options options = {0};
+    CLEANUP(buffer_fini) struct buffer needed = {0};
     struct rpc_refusal refusal;
     struct query *query;
 
@@ -41,7 +42,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     options.cursor = bytes_of(data, (size_t)(end - data));
     options.query = bytes_of(end + 1, size - options.cursor.size - 1);
-    query = query_plan(&indexes, bytes_of_string("b"), &options, &refusal);
+    query = query_plan(&indexes, bytes_of_string("b"), &options, &needed, &refusal);
     if (query)
         must(query->high.size > 0 && query->high.data[0] <= TERM_TAGS_END);
     else

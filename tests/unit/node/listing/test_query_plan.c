@@ -14,6 +14,7 @@ static const char *const declared[] = {"s n x", "s n", "s x", "t[] n", "n", "s x
 static struct declared_index declarations[ARRAY_SIZE(declared)];
 static struct indexes indexes = {.count = ARRAY_SIZE(declared), .at = declarations};
 static struct rpc_refusal refusal;
+static struct buffer needed;
 
 static int declare(void **state)
 {
@@ -44,7 +45,8 @@ static struct query *plan(const char *text, struct rpc_options options)
     char room[256];
 
     options.query = json_of(text, room);
-    return query_plan(&indexes, bytes_of_string("b"), &options, &refusal);
+    buffer_clear(&needed);
+    return query_plan(&indexes, bytes_of_string("b"), &options, &needed, &refusal);
 }
 
 /* Returns the declaration of the index that is chosen, or else the refusal's message. */
@@ -93,6 +95,24 @@ static void test_a_refusal_gives_the_declaration(void **state)
     assert_refused("{'where':{'a\\\\.b':1}}", "declare_index('b', 'a\\\\.b')");
     assert_refused("{'where':{'s':1,'x':2},'order_by':'t'}", "cannot be ordered");
     assert_refused("{'where':{'t':1,'u[]':2}}", "only one");
+}
+
+/* `packed` is MessagePack, with octal escapes for the heads of the array and its strings. */
+static void assert_needs(const char *text, const char *packed)
+{
+    assert_null(plan(text, (struct rpc_options){0}));
+    assert_true(bytes_equal(buffer_bytes(&needed), bytes_of_string(packed)));
+}
+
+static void test_the_fields_come_as_a_detail_if_a_declaration_would_help(void **state)
+{
+    (void)state;
+    assert_needs("{'order_by':'x','where':{'t':1}}", "\222\243t[]\241x");
+    assert_needs("{'where':{'n[]':1}}", "\221\243n[]");
+    assert_needs("{'where':{'a\\\\.b':1}}", "\221\244a\\.b");
+    assert_needs("{'order_by':'-n'}", "");
+    assert_needs("{'where':{'t':1,'u[]':2}}", "");
+    assert_needs("{'where':", "");
 }
 
 static void test_a_refusal_names_the_indexes_before_it_advises_one(void **state)
@@ -249,6 +269,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_smallest_and_then_the_oldest_index_that_fits_is_chosen),
         cmocka_unit_test(test_a_refusal_gives_the_declaration),
+        cmocka_unit_test(test_the_fields_come_as_a_detail_if_a_declaration_would_help),
         cmocka_unit_test(test_a_refusal_names_the_indexes_before_it_advises_one),
         cmocka_unit_test(test_the_list_of_indexes_leaves_room_for_the_declaration),
         cmocka_unit_test(test_an_index_with_an_array_fits_only_if_where_names_that),
