@@ -38,7 +38,7 @@ bool hint_intake_declines(const struct replica *replica, const struct store_key 
 
 void hint_intake_count(struct replica *replica, enum message_outcome outcome)
 {
-    const char *why = "kept_bytes_max is reached, or this node is overloaded";
+    const char *why = "hint_bytes_max is reached, or this node is overloaded";
 
     replica->env->counters.hints_stored += outcome == MESSAGE_DONE;
     if (outcome == MESSAGE_DISK_FULL)
@@ -52,7 +52,7 @@ void hint_intake_count(struct replica *replica, enum message_outcome outcome)
         return;
     replica->hint_log_ms = replica->env->now_ms + REFUSED_LOG_MS;
     effects_log(replica->env->effects, LOG_WARNING,
-                "hints-refused total=%" PRIu64 " kept_bytes_max=%" PRIu64
+                "hints-refused total=%" PRIu64 " hint_bytes_max=%" PRIu64
                 " reason=\"%s\" hint=\"owners that are down get these "
                 "writes from the other owners when they return\"",
                 replica->env->counters.hints_refused,

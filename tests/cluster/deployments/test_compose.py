@@ -67,7 +67,7 @@ def test_every_setting_is_passed_on_from_the_variables_or_named_as_fixed():
     fixed = re.search(r'belong to `compose.yaml`:(.*?)\. ', read(SECOND_PAGE), re.S)[1]
     settings = re.findall(r'^(?:; )?(\w+) (?:=|is) ', shoald('--print-config').stdout, re.M)
     assert len(settings) > 50, settings
-    for setting in set(settings) - {'kept_bytes_max'}:  # the former name of hint_bytes_max
+    for setting in settings:
         variable = f'SHOAL_{setting.upper()}'
         passed = variables.get(variable, '').startswith(f'${{{variable}:-')
         assert passed != (f'`{setting}`' in fixed or setting.startswith(('listen_', 'advertise_'))), setting

@@ -208,7 +208,7 @@ def start(cluster, key_count):
     """Five nodes, one with two loops. Two have room for a few hints only."""
     nodes = add_with_loops(cluster, [1, 1, 1, 1, 2])
     for node, room in zip(nodes, ['2 KiB', '2 KiB', '1 GiB', '1 GiB', '1 GiB']):
-        node.settings.update(segment_bytes='1 MiB', kept_bytes_max=room, epoch_ms=300, purge_delay='1 s')
+        node.settings.update(segment_bytes='1 MiB', hint_bytes_max=room, epoch_ms=300, purge_delay='1 s')
         node.start()
     wait_recovered(nodes)
     keys = [Key(f'k{number}', {new_value()}) for number in range(key_count)]

@@ -66,7 +66,6 @@ def test_the_sample_shows_every_setting_and_its_default():
     sample = pathlib.Path(__file__).parents[3] / 'deploy/shoald.conf'
     shown = re.findall(r'^(#?)(\w+) = ?(.*)$', sample.read_text().split('[bucket')[0], re.M)
     found, _ = printed('--expect', 'a', '--seed', 'a:1', '--admin-host', 'a', '--accept', 'tls', *BASE)
-    found['hint_bytes_max'] = found.pop('kept_bytes_max')  # printed under its former name
     assert {key for _, key, _ in shown} == set(found)
     for hashed, key, value in shown:
         default, origin = found[key][0]

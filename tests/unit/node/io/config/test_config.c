@@ -104,7 +104,7 @@ static void test_each_value_shows_its_origin(void **state)
     assert_printed(fixture, "n_max = 3                                            ; default\n");
 }
 
-static void test_a_renamed_setting_keeps_its_former_name(void **state)
+static void test_a_renamed_setting_accepts_its_former_name(void **state)
 {
     struct fixture *fixture = *state;
     const uint64_t *max = &fixture->config.node.store.hint_bytes_max;
@@ -117,7 +117,7 @@ static void test_a_renamed_setting_keeps_its_former_name(void **state)
     assert_int_equal(read_flags(fixture, "--kept-bytes-max", "3"), 0);
     assert_error(fixture, read_flags(fixture, "--hint-bytes-max", "9"), "given before, in --kept");
     assert_int_equal(read_variable(fixture, "SHOAL_HINT_BYTES_MAX=9"), 0);
-    assert_printed(fixture, "\nkept_bytes_max = 3 B ");
+    assert_printed(fixture, "\nhint_bytes_max = 3 B ");
 }
 
 static void test_what_is_printed_can_be_read_again(void **state)
@@ -594,7 +594,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         TEST(test_flag_over_variable_over_file_over_default),
         TEST(test_each_value_shows_its_origin),
-        TEST(test_a_renamed_setting_keeps_its_former_name),
+        TEST(test_a_renamed_setting_accepts_its_former_name),
         TEST(test_what_is_printed_can_be_read_again),
         TEST(test_lists_take_one_line_a_value_and_are_replaced_whole),
         TEST(test_unknown_keys_and_flags_are_errors_with_a_suggestion),
