@@ -53,7 +53,7 @@ void handoff_portion_end(struct handoff_sender *sender, struct budget *budget, b
 
 void handoff_acked(struct handoff_sender *sender, struct handoff_credit credit, uint64_t now_ms)
 {
-    pause_until(sender, now_ms + (credit.hints ? credit.pause_ms : HANDOFF_NO_CREDIT_MS));
+    pause_until(sender, now_ms + credit.pause_ms);
     sender->credit = MIN(credit.hints, (uint32_t)HANDOFF_CREDIT_MAX);
     sender->credit_until_ms = sender->not_before_ms + HANDOFF_CREDIT_MS;
 }

@@ -32,14 +32,12 @@ enum {
     HANDOFF_SHARED_MAX = 1024,
     /* A sender begins no further hint while this many bytes are in flight. */
     HANDOFF_BYTES_MAX = 4 << 20,
-    /* The pause after an acknowledgement from a node before 0.2, which gives no credit. */
-    HANDOFF_NO_CREDIT_MS = 50,
     HANDOFF_REFUSED_MS = 500, /* The pause after a refusal or a lost link. */
     HANDOFF_PASS_MS = 200,    /* The pause between two passes over the hints. */
 };
 
 struct handoff_credit {
-    uint32_t hints; /* How many hints the sender may have in flight. 0 if the owner did not say. */
+    uint32_t hints;    /* How many hints the sender may have in flight. */
     uint32_t pause_ms; /* How long the sender must wait before it sends more. */
 };
 

@@ -80,19 +80,7 @@ bool change_was_applied(const struct request *request, const struct object *obje
     if (!request->options.retry)
         return (object_attempts(object, &request->writing.name) & ATTEMPT_RETRY) &&
                !follows_retry(request, object);
-    return object_attempts(object, &request->writing.name) != 0 ||
-           object_has_request(object, &request->options.request_id, NULL); /* stored before 0.2 */
-}
-
-/* Whether this node remembers storing an attempt of this write. The second lookup is for puts from
- * nodes before 0.2, which use the client's id unchanged. */
-static bool took_attempt(const struct requests *requests, const struct request *request)
-{
-    assert(request->options.retry);
-    return replica_has_applied(requests->replica, &request->writing.op.key,
-                               &request->writing.name) ||
-           replica_has_applied(requests->replica, &request->writing.op.key,
-                               &request->options.request_id);
+    return object_attempts(object, &request->writing.name) != 0;
 }
 
 bool change_find_attempt(struct requests *requests, struct request *request,
@@ -104,7 +92,8 @@ bool change_find_attempt(struct requests *requests, struct request *request,
     /* Another attempt may have arrived since the other owners were read. */
     request->writing.was_applied |=
         change_was_applied(request, object) ||
-        (request->options.retry && change->record && took_attempt(requests, request));
+        (request->options.retry && change->record &&
+         replica_has_applied(requests->replica, key, &request->writing.name));
     if (request->reading.started && (request->writing.was_applied || request->options.lww)) {
         replica_find_news(requests->replica, key, object, &request->read_quorum.merged);
         object_join(object, &request->read_quorum.merged);

@@ -28,18 +28,6 @@ static struct budget busy(void)
     return (struct budget){.share = BUSY_SHARE};
 }
 
-static void test_an_owner_that_gives_no_credit_gets_the_pace_of_older_nodes(void **state)
-{
-    struct handoff_sender sender = {0};
-
-    (void)state;
-    assert_int_equal(portion(&sender, &idle, 1, 0), 128);
-    handoff_acked(&sender, (struct handoff_credit){0}, 10);
-    handoff_done(&sender, 1, false, 10);
-    assert_int_equal(portion(&sender, &idle, 1, 59), 0);
-    assert_int_equal(portion(&sender, &idle, 1, 60), 1);
-}
-
 static void test_many_nodes_begin_fewer_each(void **state)
 {
     struct handoff_sender sender = {0};
@@ -154,7 +142,6 @@ static void test_many_idle_senders_keep_to_the_budget_of_a_busy_owner(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_owner_that_gives_no_credit_gets_the_pace_of_older_nodes),
         cmocka_unit_test(test_many_nodes_begin_fewer_each),
         cmocka_unit_test(test_a_credit_is_used_in_portions_after_its_pause),
         cmocka_unit_test(test_a_credit_expires),
