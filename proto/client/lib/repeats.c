@@ -43,7 +43,6 @@ static const struct {
     [RPC_DISK_FULL] = {ELSEWHERE, SHUN_WRITES},
     [RPC_DISK_FAILED] = {ELSEWHERE, SHUN_WRITES},
     [RPC_MEMORY_FULL] = {ELSEWHERE, SHUN_WRITES},
-    [RPC_CLOCK] = {ELSEWHERE, SHUN_WRITES},
     /* The node may be cut off from the others. */
     [RPC_UNAVAILABLE] = {ELSEWHERE, SHUN_ALL},
     [RPC_INCOMPLETE] = {ELSEWHERE, SHUN_ALL},

@@ -251,7 +251,7 @@ static unsigned status_of(const struct http_request *request, const struct shoal
         {413, " too_large "},
         {501, " unknown_method "},
         {503, " unreachable unavailable incomplete stale overloaded not_ready refused no_room "
-              "disk_failed clock_skew "},
+              "disk_failed "},
         {504, " timeout unknown "},
         {507, " disk_full memory_full "},
     };
