@@ -80,7 +80,7 @@ static void take_day(struct cluster_figures *cluster, struct known_member *membe
         taken_ms = 0;
     }
     figures_decode_day(reader, &reader);
-    member->counts_levels = figures_decode_levels(reader, &member->levels);
+    figures_decode_levels(reader, &member->levels);
     if (!figures_next(&reader, &member->growing))
         member->growing.ms = 0;
     member->growing.end_ms = end_ms + DAY_SHIFT_MS;
@@ -171,24 +171,26 @@ static void pack_links(const uint64_t *gauges, struct buffer *packed)
 
 static void pack_member(const struct known_member *member, uint64_t now_ms, struct buffer *packed)
 {
-    static const char *const names[] = {
-        "keys",          "disk_bytes",     "disk_free_bytes",   "memory_bytes",
-        "memory_max",    "hints",          "purge_waiting",     "purge_waiting_ms",
-        "move_still_ms", "hints_still_ms", "disk_full",         "disk_failed",
-        "damaged",       "tokens_stale",   "registers_waiting", "layout_version"};
+    static const char *const names[] = {[GAUGE_KEYS] = "keys",
+                                        [GAUGE_DISK_BYTES] = "disk_bytes",
+                                        [GAUGE_DISK_FREE_BYTES] = "disk_free_bytes",
+                                        [GAUGE_MEMORY_BYTES] = "memory_bytes",
+                                        [GAUGE_MEMORY_MAX] = "memory_max",
+                                        [GAUGE_LAYOUT_VERSION] = "layout_version",
+                                        [GAUGE_INDEXES_BUILDING] = "indexes_building",
+                                        [GAUGE_INDEXES_MEMORY_FULL] = "indexes_memory_full"};
     size_t map;
 
-    static_assert(ARRAY_SIZE(names) == GAUGE_LINKS, "a name for each gauge");
     map = pack_map_begin(packed);
     timeline_pack_interval(&member->recent, now_ms, packed);
     pack_entry_uint(packed, "id", member->id);
     pack_entry_bool(packed, "present", is_present(member, now_ms));
-    pack_entry_bool(packed, "counts_levels", member->counts_levels);
     pack_entry_str(packed, "admin", member->head.admin);
-    for (unsigned i = 0; i < GAUGE_LINKS; i++)
-        pack_entry_uint(packed, names[i], member->head.gauges[i]);
-    pack_entry_uint(packed, "indexes_building", member->head.gauges[GAUGE_INDEXES_BUILDING]);
-    pack_entry_uint(packed, "indexes_memory_full", member->head.gauges[GAUGE_INDEXES_MEMORY_FULL]);
+    for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
+        if (names[i]) {
+            pack_entry_uint(packed, names[i], member->head.gauges[i]);
+        }
+    }
     pack_links(&member->head.gauges[GAUGE_LINKS], packed);
     pack_map_end(packed, map);
 }

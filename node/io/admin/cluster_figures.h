@@ -31,7 +31,7 @@ struct cluster_figures {
     unsigned count;
     struct known_member {
         uint64_t id;
-        bool answers, counts_levels;
+        bool answers;
         struct level_counts levels;
         struct figures_head head;
         struct timeline_interval recent; /* its last 10 s; `end_ms` is on this node's clock */

@@ -1,11 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/admin/figures.h"
 
-#include "node/env/env.h"
-#include "node/store/store.h"
 #include "proto/base/varint.h"
-
-#include <stdio.h>
 
 enum { FORMAT = 1, LIST_FIELDS_MAX = 64 };
 
@@ -43,21 +39,6 @@ static void set_link(uint64_t *gauges, const struct metrics *metrics, unsigned r
     gauges[LINK_LAG_UNKNOWN] = metrics->load.region_lag_unknown >> region & 1;
 }
 
-static uint64_t troubles_of(const struct metrics *metrics)
-{
-    unsigned answering = 1;
-    uint64_t troubles;
-
-    for (unsigned i = 0; i < metrics->peer_count; i++)
-        answering += !metrics->peers[i].routed_around;
-    troubles = metrics->phase == NODE_SERVING && 2 * answering <= metrics->peer_count + 1;
-    return troubles << TROUBLE_NO_MAJORITY | (uint64_t)metrics->alone << TROUBLE_ALONE |
-           (uint64_t)metrics->tls.unusable << TROUBLE_TLS_UNUSABLE |
-           (uint64_t)metrics->tls.overdue << TROUBLE_TLS_OVERDUE |
-           (uint64_t)metrics->settings_stale << TROUBLE_SETTINGS_STALE |
-           (uint64_t)metrics->needs_restart << TROUBLE_NEEDS_RESTART;
-}
-
 static void add_levels(struct figures *figures, const struct level_counts *totals, uint64_t now_ms)
 {
     const size_t kept = ARRAY_SIZE(figures->past_levels);
@@ -85,29 +66,14 @@ void figures_add(struct figures *figures, const struct metrics *metrics,
         [GAUGE_DISK_FREE_BYTES] = host->disk_free_bytes,
         [GAUGE_MEMORY_BYTES] = load->memory_bytes,
         [GAUGE_MEMORY_MAX] = load->memory_max,
-        [GAUGE_HINTS] = load->hints,
-        [GAUGE_PURGE_WAITING] = load->purge_waiting,
-        [GAUGE_PURGE_WAITING_MS] = metrics->purge_waiting_ms,
         [GAUGE_MOVE_STILL_MS] = still_ms(
             &figures->move, report[REPORT_BEHIND] + report[REPORT_UNCOPIED] + handover_keys,
             counters->repair_records + counters->handover_records, now_ms),
         [GAUGE_HINTS_STILL_MS] =
             still_ms(&figures->hints, deliverable_hints(metrics), counters->handed_off, now_ms),
-        [GAUGE_DISK_FULL] = load->space_limit >= SPACE_LIMIT_CLIENT,
-        [GAUGE_DISK_FAILED] = load->disk_failed > 0,
-        [GAUGE_DAMAGED] = load->unreadable_keys > 0 || load->corrupt_bytes > 0,
-        [GAUGE_TOKENS_STALE] = metrics->tokens_stale,
-        [GAUGE_REGISTERS_WAITING] = load->untrusted,
         [GAUGE_LAYOUT_VERSION] = metrics->layout_version,
-        [GAUGE_TROUBLES] = troubles_of(metrics),
-        [GAUGE_PARTITIONS_DEGRADED] = load->copies.partitions_degraded,
-        [GAUGE_PARTITIONS_BELOW_QUORUM] = load->copies.partitions_below_quorum,
-        [GAUGE_REGISTERS_STOPPED] = load->copies.registers_stopped,
-        [GAUGE_MEMORY_LEFT_MS] = load->memory_left_ms,
-        [GAUGE_DISK_LEFT_MS] = load->disk_left_ms,
         [GAUGE_INDEXES_BUILDING] = load->secondary_building,
-        [GAUGE_INDEXES_MEMORY_FULL] = load->secondary_dropped,
-        [GAUGE_TLS_DAYS_LEFT] = metrics->tls.days_left};
+        [GAUGE_INDEXES_MEMORY_FULL] = load->secondary_dropped};
 
     memcpy(figures->gauges, gauges, sizeof(gauges));
     for (unsigned i = 0; i < metrics->region_count; i++)
@@ -119,8 +85,6 @@ void figures_add(struct figures *figures, const struct metrics *metrics,
     timeline_add(&figures->timeline, counters, figures->handed_over, host->cpu_us, now_ms);
     timeline_extend_day(&figures->day, &figures->timeline);
     add_levels(figures, &counters->levels, now_ms);
-    (void)snprintf(figures->not_ready, sizeof(figures->not_ready), "%s",
-                   host->not_ready ? host->not_ready : "");
 }
 
 static void append_list(struct buffer *buffer, const uint64_t *fields, unsigned count)
@@ -157,7 +121,7 @@ void figures_encode(const struct figures *figures, struct buffer *buffer)
     append_list(buffer, figures->gauges, FIGURES_GAUGES);
     append_intervals(buffer, &figures->timeline);
     buffer_append_varint(buffer, 0);
-    buffer_append_text(buffer, figures->not_ready);
+    buffer_append_text(buffer, "");
     append_intervals(buffer, &figures->day);
     buffer_append_varint(buffer, 0);
     buffer_append_varint(buffer, LEVEL_ROWS);
@@ -211,11 +175,11 @@ static void skip_intervals(struct reader *reader)
 void figures_decode_day(struct figures_reader reader, struct figures_reader *ret_day)
 {
     skip_intervals(&reader.bytes);
-    (void)reader_bytes(&reader.bytes, reader_u8(&reader.bytes)); /* why it is not ready */
+    (void)reader_bytes(&reader.bytes, reader_u8(&reader.bytes)); /* the unused text */
     *ret_day = reader;
 }
 
-bool figures_decode_levels(struct figures_reader day, struct level_counts *ret_levels)
+void figures_decode_levels(struct figures_reader day, struct level_counts *ret_levels)
 {
     struct level_counts levels = {0};
     uint64_t rows;
@@ -225,5 +189,4 @@ bool figures_decode_levels(struct figures_reader day, struct level_counts *ret_l
     for (unsigned row = 0; row < MIN(rows, (uint64_t)LEVEL_ROWS); row++)
         read_list(&day.bytes, levels.of[row], LEVEL_COUNTS);
     *ret_levels = day.bytes.failed ? (struct level_counts){0} : levels;
-    return !day.bytes.failed;
 }

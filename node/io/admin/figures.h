@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A node's *figures* are the statistics that it sends to other members for their dashboards. They
- * have its timelines, how full it is, and its problems. They never contain the name of a key,
- * bucket or client. Only dashboards before 0.9 read the problems from here, and later ones show the
- * status instead (node/status/advice.h). This file does no I/O.
+ * have its timelines, and how full it is. They never contain the name of a key, bucket or client.
+ * This file does no I/O.
  *
  * While a node's dashboard is open, and for 10 s more, the node pings one loop of each member every
  * 2 s with the flag MESSAGE_FIGURES. The pong brings the figures (node/metrics/repair_report.h).
- * Nodes before 0.3 ignore the flag.
  *
  * The encoding is shown below. A number is a varint, with the lowest 7 bits first. A list begins
  * with a number whose bit i is set if field i is not 0, and only those fields follow. Readers skip
@@ -18,10 +16,10 @@
  *     started_ms, end_ms   when the timeline began, and when its newest interval ended
  *     a list               enum figures_gauge
  *     for each interval, the newest first: its length in ms, and a list of enum timeline_count
- *     0                    nodes before 0.4 stop here, and send neither this nor the rest
- *     size u8, text        why it is not ready; empty: it is
+ *     0
+ *     size u8, text        unused
  *     the intervals of the last day, in the same form; the first one is still growing
- *     0                    nodes before 0.7 stop here, and send neither this nor the rest
+ *     0
  *     a number             how many rows of struct level_counts follow
  *     a list for each row  enum level_count, for the last five minutes
  *
@@ -45,60 +43,32 @@ enum figures_link {
     FIGURES_LINK_GAUGES,
 };
 
-/* These values are part of the wire format, so add new ones only at the end. */
+/* These values are part of the wire format, so add new ones only at the end. Release 0.15
+ * fills the gaps with gauges that no dashboard shows. */
 enum figures_gauge {
     GAUGE_KEYS,
     GAUGE_DISK_BYTES,
     GAUGE_DISK_FREE_BYTES,
     GAUGE_MEMORY_BYTES,
     GAUGE_MEMORY_MAX,
-    GAUGE_HINTS,
-    GAUGE_PURGE_WAITING,
-    GAUGE_PURGE_WAITING_MS,
     /* How long the node has had data to fetch or hand over without moving any. */
-    GAUGE_MOVE_STILL_MS,
+    GAUGE_MOVE_STILL_MS = 8,
     GAUGE_HINTS_STILL_MS, /* how long hints for reachable owners have waited without progress */
-    GAUGE_DISK_FULL,      /* this gauge and the next three are 0 or 1 */
-    GAUGE_DISK_FAILED,
-    GAUGE_DAMAGED,
-    GAUGE_TOKENS_STALE,
-    GAUGE_REGISTERS_WAITING, /* partitions that do not vote on registers */
-    GAUGE_LAYOUT_VERSION,    /* the version of the layout that numbers the regions below */
+    GAUGE_LAYOUT_VERSION = 15, /* the version of the layout that numbers the regions below */
     GAUGE_LINKS, /* the first of the gauges of enum figures_link, repeated for each region */
-    /* A bit mask of enum figures_trouble. */
-    GAUGE_TROUBLES = GAUGE_LINKS + REGIONS_MAX * FIGURES_LINK_GAUGES,
-    GAUGE_PARTITIONS_DEGRADED, /* this gauge and the next five are as in `status` */
-    GAUGE_PARTITIONS_BELOW_QUORUM,
-    GAUGE_REGISTERS_STOPPED,
-    GAUGE_MEMORY_LEFT_MS,
-    GAUGE_TLS_DAYS_LEFT,
-    GAUGE_DISK_LEFT_MS,
-    /* Secondary indexes, counted for each kind of key and loop. Nodes before 0.15 send neither. */
-    GAUGE_INDEXES_BUILDING,
+    /* Secondary indexes, counted for each kind of key and loop. */
+    GAUGE_INDEXES_BUILDING = GAUGE_LINKS + REGIONS_MAX * FIGURES_LINK_GAUGES + 7,
     GAUGE_INDEXES_MEMORY_FULL,
     FIGURES_GAUGES,
 };
 
-/* The bit positions in GAUGE_TROUBLES. They are part of the wire format, so add new ones only at
- * the end. */
-enum figures_trouble {
-    TROUBLE_ALONE,
-    TROUBLE_NO_MAJORITY, /* the node reaches at most half of the members, including itself */
-    TROUBLE_TLS_UNUSABLE,
-    TROUBLE_TLS_OVERDUE,
-    TROUBLE_SETTINGS_STALE,
-    TROUBLE_NEEDS_RESTART,
-    FIGURES_TROUBLES,
-};
-
-enum { FIGURES_WHY_SIZE = 256, FIGURES_LEVELS_STEP_MS = 30000, FIGURES_LEVELS_STEPS = 10 };
+enum { FIGURES_LEVELS_STEP_MS = 30000, FIGURES_LEVELS_STEPS = 10 };
 
 /* This node's own figures. A zeroed struct is a valid empty one. */
 struct figures {
     char admin[ADDRESS_TEXT_SIZE];
     uint64_t started_ms;
     uint64_t gauges[FIGURES_GAUGES];
-    char not_ready[FIGURES_WHY_SIZE];
     struct timeline timeline, day;
     uint64_t handover_keys, handed_over;
     struct figures_job {
@@ -114,7 +84,6 @@ struct figures {
 /* The inputs of the figures that come from the driver, because the core's metrics lack them. */
 struct figures_host {
     uint64_t disk_bytes, disk_free_bytes, cpu_us;
-    const char *not_ready; /* why the node is not ready, or NULL if it is */
 };
 
 void figures_add(struct figures *figures, const struct metrics *metrics,
@@ -141,10 +110,8 @@ MUST_CHECK bool figures_decode(struct bytes bytes, struct figures_head *ret_head
 /* Reads the next interval, going back in time. An interval is at least 1 ms long. Returns false if
  * none is left. */
 bool figures_next(struct figures_reader *reader, struct timeline_interval *ret_interval);
-/* Takes a reader from figures_decode, and makes one for the intervals of the last day. Nodes before
- * 0.4 send no such intervals. */
+/* Takes a reader from figures_decode, and makes one for the intervals of the last day. */
 void figures_decode_day(struct figures_reader reader, struct figures_reader *ret_day);
 /* Takes a reader from figures_decode_day, and decodes the counts by consistency level that follow
- * the day. If the sender is older than 0.7 or the bytes are malformed, it sets all counts to 0 and
- * returns false. */
-bool figures_decode_levels(struct figures_reader day, struct level_counts *ret_levels);
+ * the day. If the bytes are malformed, it sets all counts to 0. */
+void figures_decode_levels(struct figures_reader day, struct level_counts *ret_levels);

@@ -194,12 +194,9 @@ static void extend_timeline(struct snapshots *snapshots, struct ev_loop *loop)
     struct io_metrics io;
     CLEANUP(mem_freep) struct metrics *sum = sum_parts(snapshots, &io);
     const uint64_t now_ms = clock_us() / 1000;
-    char why[NODE_ERROR_SIZE];
     const struct figures_host host = {.disk_bytes = io.disk.total_bytes,
                                       .disk_free_bytes = io.disk.free_bytes,
-                                      .cpu_us = clock_cpu_us(),
-                                      .not_ready =
-                                          show_ready(&snapshots->source, why) ? NULL : why};
+                                      .cpu_us = clock_cpu_us()};
 
     figures_add(snapshots->figures, sum, &host, now_ms);
     events_record_changes(snapshots->events, sum, now_ms);

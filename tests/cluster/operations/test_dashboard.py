@@ -28,19 +28,19 @@ def use_the_keyboard(page):
 
 def check_changed_answers(page):
     """Member b sends no figures. Node a has hints, and refills at a known rate.
-    Member c counts no levels. Two members have unready indexes. There is a second region."""
+    Two members have unready indexes. There is a second region."""
     page.execute_script('''window.realJson = Response.prototype.json;
         Response.prototype.json = async function () {
           const answer = await realJson.call(this);
           const { id } = answer.status.members.find(({ name }) => name === 'b');
           answer.cluster.figures = answer.cluster.figures.filter((figures) => figures.id !== id);
-          const { id: older } = answer.status.members.find(({ name }) => name === 'c');
-          Object.assign(answer.cluster.figures.find((figures) => figures.id === older),
-            { counts_levels: false, indexes_memory_full: 1 });
+          const { id: full } = answer.status.members.find(({ name }) => name === 'c');
+          Object.assign(answer.cluster.figures.find((figures) => figures.id === full),
+            { indexes_memory_full: 1 });
           Object.assign(answer.cluster.levels.find(({ level }) => level === 'one'),
             { reads: 900000, sampled: 90000, stale_after_one: 3 });
           Object.assign(answer.status.repairs,
-            { hints_pending: 7, left_out: [{ name: 'b', reason: 'old_version' }] });
+            { hints_pending: 7, left_out: [{ name: 'b', reason: 'starting' }] });
           answer.status.regions.push({ ...answer.status.regions[0], name: '<img/src>', lag_ms: 80 });
           Object.assign(answer.status.members.find(({ name }) => name === 'a').repair,
             { behind: 1, left_ms: 79000 });
@@ -53,14 +53,14 @@ def check_changed_answers(page):
     page.wait_for('#nodes', 'waiting for its figures')
     page.wait_for('#coverage', '2 of 3 nodes, without b')
     page.wait_for('#tiles', 'Requests per second\n0\n0 reads · 0 writes\nErrors per second\n0.1\n')
-    page.wait_for('#levels-coverage', 'c (older version)')
+    page.wait_for('#levels-coverage', 'without b')
     page.wait_for('#levels', '≤\xa00.003% (3 of 90,000)\tnone of 90,000')
     page.wait_for('#movement', '30 records/s · 2\xa0KiB/s · about 1\xa0min 19\xa0s left')
     page.wait_for('#movement', 'All owners answer')
     page.wait_for('#movement', 'Secondary indexes are being built on a\n')
     page.wait_for('#movement', 'Secondary indexes have no room on c\n')
     page.wait_for('#repairs', 'Hints waiting\n7\n')
-    page.wait_for('#repairs-coverage', 'without b (older version)')
+    page.wait_for('#repairs-coverage', 'without b (starting)')
     page.wait_for('#regions', f'{MARKUP}\n80\xa0ms lag\nserving · 3 copies · 3 of 3 nodes up')
     page.wait_for('#links', f'{MARKUP} → default\tno figures')
     page.check('regions')

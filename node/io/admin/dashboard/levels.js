@@ -34,8 +34,7 @@ const registersRow = (history) => ({
 function showLevels(answer) {
   const levels = [...answer.cluster.levels, registersRow(answer.cluster.history)];
   const members = membersOf(answer.status).filter(({ stray }) => !stray);
-  const missing = members.filter((member) => !figuresOf(answer, member)?.counts_levels)
-    .map((member) => (figuresOf(answer, member) ? `${member.name} (older version)` : member.name));
+  const missing = members.filter((member) => !figuresOf(answer, member)).map(({ name }) => name);
   const sum = (/** @type {'reads' | 'writes'} */ field) => levels.reduce((total, row) => total + row[field], 0);
   show('levels-coverage', facts('last 5 min', missing.length > 0 && `without ${shortened(missing.join(', '))}`));
   show('levels', table(

@@ -33,7 +33,7 @@ function recovery(answer, member) {
     repair.waits_for && `waits for ${repair.waits_for}`), 1 - repair.behind / repair.partitions);
 }
 
-/** Members before 0.4 report no bytes. @param {Answer} answer @param {Epoch} epoch */
+/** @param {Answer} answer @param {Epoch} epoch */
 function copyPace(answer, { copied_bytes: done, left_bytes: left, bytes_per_s: rate, left_ms: leftMs }) {
   if (!done || !left) return clusterPace(answer);
   return facts(`${bytes(done)} of about ${bytes(done + left)}`, `${bytes(rate)}/s`,
@@ -52,13 +52,10 @@ function memberChange(answer, epoch) {
   return task('Member change: the members agree on the next step', facts(waits));
 }
 
-/** Members before 0.11 are not in the status's sum, but their figures have their hints. @param {Answer} answer */
-function hints(answer) {
-  const { status } = answer;
-  const members = membersOf(status);
-  const away = members.filter(isAway).map(({ name }) => name);
-  const count = members.filter((member) => status.repairs.left_out.some(({ name }) => name === member.name))
-    .reduce((sum, member) => sum + (figuresOf(answer, member)?.hints ?? 0), status.repairs.hints_pending);
+/** @param {Answer} answer */
+function hints({ status }) {
+  const away = membersOf(status).filter(isAway).map(({ name }) => name);
+  const count = status.repairs.hints_pending;
   return count && task(`${counted(count, 'hint')} to deliver`, away.length > 0
     ? `Nodes keep the writes for an owner until it is back. Away: ${away.join(', ')}.`
     : 'All owners answer, so the nodes are passing these writes on.');
@@ -99,7 +96,7 @@ function showMovement(answer) {
 
 /** @param {Answer} answer */
 function showRepairs({ status: { repairs } }) {
-  const missing = repairs.left_out.map(({ name, reason }) => `${name} (${reason.replace('old_', 'older ')})`);
+  const missing = repairs.left_out.map(({ name, reason }) => `${name} (${reason})`);
   show('repairs-coverage', facts('all nodes, since each one started',
     missing.length > 0 && `without ${missing.join(', ')}`));
   show('repairs',

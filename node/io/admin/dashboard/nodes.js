@@ -7,7 +7,7 @@ const diskUsed = ({ disk_bytes: size, disk_free_bytes: free }) => (size ? 1 - fr
 /** @param {Interval} interval @param {keyof Interval} field */
 const perSecond = (interval, field) => 1000 * interval[field] / interval.ms;
 
-/** The cores in use. Nodes before 0.4 report none. @param {Interval} interval */
+/** The cores in use. @param {Interval} interval */
 const cpuOf = (interval) => perSecond(interval, 'cpu_us') / 1e6;
 
 /** @param {number} value */
@@ -19,7 +19,7 @@ const shareOfCore = (value) => (value < 0.01 ? '<\u00a01%' : `${Math.round(100 *
 /** @param {Interval} interval */
 const requestsOf = ({ gets, writes }) => gets + writes; // without health checks, `status` and the like
 
-/** Nodes before 0.15 report none. @param {Interval} interval */
+/** @param {Interval} interval */
 const registerRate = (interval) => perSecond(interval, 'register_gets') + perSecond(interval, 'register_writes');
 
 /** @param {number} us 0 if there was no request */

@@ -52,8 +52,8 @@ type LinkReport = Numbers<'members_up' | 'round_trip_ms' | 'sent_bytes_per_s' | 
   | 'lag_ms' | 'lag_unknown'>;
 
 /** One node's last 10 s (node/io/admin/figures.h). They are `present` if it answers, and they are not old. */
-type Figures = Interval & Texts<'admin'> & Flags<'present' | 'counts_levels'> & { id: unknown }
-  & Numbers<'keys' | 'disk_bytes' | 'disk_free_bytes' | 'memory_bytes' | 'memory_max' | 'hints'>
+type Figures = Interval & Texts<'admin'> & Flags<'present'> & { id: unknown }
+  & Numbers<'keys' | 'disk_bytes' | 'disk_free_bytes' | 'memory_bytes' | 'memory_max'>
   & Numbers<'layout_version' | 'indexes_building' | 'indexes_memory_full'>
   & { links: LinkReport[] };
 

@@ -116,8 +116,7 @@ static void test_a_day_has_the_rates_of_all_members(void **state)
         CLEANUP(buffer_fini) struct buffer bytes = {0}, gathered = {0};
 
         metrics.counters.requests[RPC_GET][RPC_OK] = ms / 200;
-        figures_add(&figures, &metrics,
-                    &(struct figures_host){.cpu_us = ms * 250, .not_ready = "why"}, ms);
+        figures_add(&figures, &metrics, &(struct figures_host){.cpu_us = ms * 250}, ms);
         if (ms < 29 * HOUR_MS)
             continue;
         figures_encode(&figures, &bytes);
@@ -141,15 +140,15 @@ static void test_a_day_has_the_rates_of_all_members(void **state)
 }
 
 /* Member 1 has served one get a second for ten minutes. Member 2 sends the same figures without
- * their last part, as a node before 0.7 does. */
-static void test_levels_cover_five_minutes_of_the_members_that_count_them(void **state)
+ * their last part. */
+static void test_levels_cover_five_minutes_and_count_only_if_whole(void **state)
 {
     static struct cluster_figures cluster;
     static struct figures figures;
     static struct metrics metrics;
     CLEANUP(buffer_fini) struct buffer bytes = {0}, gathered = {0};
     json_auto_t *sum = NULL;
-    const json_t *members, *row;
+    const json_t *row;
     size_t levels_size;
 
     (void)state;
@@ -162,13 +161,19 @@ static void test_levels_cover_five_minutes_of_the_members_that_count_them(void *
     gather(1, 0, buffer_bytes(&bytes), &gathered);
     gather(2, 0, bytes_of(bytes.data, bytes.size - levels_size), &gathered);
     sum = shown(&cluster, &gathered, NOW_MS);
-    members = json_object_get(sum, "figures");
     row = json_array_get(json_object_get(sum, "levels"), 1);
     assert_string_equal(json_string_value(json_object_get(row, "level")), "2");
     assert_int_equal(field(row, "reads"), 310);
     assert_int_equal(field(json_object_get(sum, "recent"), "nodes"), 2);
-    assert_true(json_is_true(json_object_get(json_array_get(members, 0), "counts_levels")));
-    assert_true(json_is_false(json_object_get(json_array_get(members, 1), "counts_levels")));
+}
+
+static void test_the_gauges_keep_the_positions_that_they_have_in_0_15(void **state)
+{
+    (void)state;
+    assert_int_equal(GAUGE_MEMORY_MAX, 4);
+    assert_int_equal(GAUGE_LAYOUT_VERSION, 15);
+    assert_int_equal(GAUGE_LINKS, 16);
+    assert_int_equal(GAUGE_INDEXES_BUILDING, 135);
 }
 
 static void test_work_stands_still_until_a_record_moves(void **state)
@@ -193,7 +198,8 @@ int main(void)
         cmocka_unit_test(test_rates_and_histograms_add_up_until_they_are_old),
         cmocka_unit_test(test_cut_figures_add_no_request),
         cmocka_unit_test(test_a_day_has_the_rates_of_all_members),
-        cmocka_unit_test(test_levels_cover_five_minutes_of_the_members_that_count_them),
+        cmocka_unit_test(test_levels_cover_five_minutes_and_count_only_if_whole),
+        cmocka_unit_test(test_the_gauges_keep_the_positions_that_they_have_in_0_15),
         cmocka_unit_test(test_work_stands_still_until_a_record_moves),
     };
 
