@@ -45,24 +45,6 @@ bool object_expire(struct object *object, uint64_t wall_ms)
     return true;
 }
 
-/* Adds a dummy id to `object->dead`. Nodes before 0.3 cannot see that an expired value was dropped,
- * but a new id makes them store the object. The id sorts below all real ones. If an old node merges
- * it into a copy with the value, a newer node adds another. Returns false if the list is full; the
- * copies then differ until the upgrade. */
-static bool add_nameless_trace(struct object *object)
-{
-    struct request_id trace = request_id_trace(&(struct request_id){0}, 1);
-
-    for (unsigned i = 0; i < object->dead_count; i++) {
-        if (request_id_same_name(&object->dead[i], &trace))
-            request_id_set_variant(&trace, (uint16_t)(request_id_variant(&object->dead[i]) + 1));
-    }
-    if (ids_cover(dead_ids(object), (struct ids){&trace, 1}))
-        return false;
-    object_bury(object, &trace);
-    return true;
-}
-
 bool object_expire_last_writes(struct object *object, uint64_t wall_ms)
 {
     bool any = false;
@@ -77,8 +59,6 @@ bool object_expire_last_writes(struct object *object, uint64_t wall_ms)
         version->expires_ms = version->value.size = 0;
         any = true;
     }
-    if (any)
-        (void)add_nameless_trace(object);
     return any;
 }
 
@@ -115,17 +95,4 @@ bool object_reclaim(struct object *object, uint64_t wall_ms)
     }
     dropped = object_expire(object, wall_ms);
     return object_expire_last_writes(object, wall_ms) || dropped;
-}
-
-bool object_supersede_unemptied(struct object *object, const struct object *other)
-{
-    for (unsigned i = 0, j = 0; i < object->version_count && j < other->version_count;) {
-        const int order = dot_compare(object->versions[i].dot, other->versions[j].dot);
-
-        if (order == 0 && emptied_beside(&object->versions[i], &other->versions[j]))
-            return ids_cover(dead_ids(other), dead_ids(object)) && add_nameless_trace(object);
-        i += order <= 0;
-        j += order >= 0;
-    }
-    return false;
 }

@@ -123,10 +123,6 @@ bool object_expire_last_writes(struct object *object, uint64_t wall_ms);
 /* Calls both functions above, for a copy whose values other owners may still have. Dropped first
  * attempts leave their ids, as in a delete. Returns whether any value had expired. */
 bool object_reclaim(struct object *object, uint64_t wall_ms);
-/* Makes `object` look newer than `other` to nodes before 0.3, if only `other` still has an expired
- * `lww` value. `other` must already be merged into `object`. Returns whether `object` has
- * changed. */
-bool object_supersede_unemptied(struct object *object, const struct object *other);
 /* For a purge: forgets the ids of replaced writes, and the actors without a live version. An actor
  * that has left the clock must issue no more dots. */
 void object_strip(struct object *object);

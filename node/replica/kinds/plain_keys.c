@@ -82,8 +82,6 @@ static enum object_order join_objects(struct replica *replica, const struct repl
     result->differs |= order == OBJECT_OLDER || order == OBJECT_CONCURRENT;
     if (order == OBJECT_CONCURRENT)
         object_join(local, incoming);
-    if (order == OBJECT_CONCURRENT || order == OBJECT_NEWER)
-        result->differs |= object_supersede_unemptied(local, incoming);
     /* The result began as one input, and its version vector has only grown. If it did not cover
      * the other input too, a value that either side had deleted could come back. */
     assert(version_vector_descends(&result->merged->clock,

@@ -22,20 +22,6 @@ static void put_expiring(struct object *object, struct actor actor, uint8_t flag
                                  .value = bytes_of_string("expiring")});
 }
 
-/* How a node compares that does not know emptied versions. */
-static enum object_order compare_dots(const struct object *a, const struct object *b)
-{
-    CLEANUP(object_fini) struct object left = {0}, right = {0};
-
-    object_join(&left, a);
-    object_join(&right, b);
-    for (unsigned i = 0; i < left.version_count; i++)
-        left.versions[i].flags &= (uint8_t)~VERSION_DELETED;
-    for (unsigned i = 0; i < right.version_count; i++)
-        right.versions[i].flags &= (uint8_t)~VERSION_DELETED;
-    return object_compare(&left, &right);
-}
-
 static void test_no_join_brings_the_bytes_back(void **state)
 {
     static const uint8_t kinds[] = {0, VERSION_NAMED, VERSION_NAMED | VERSION_RETRY, NAMED_LWW};
@@ -54,7 +40,6 @@ static void test_no_join_brings_the_bytes_back(void **state)
         assert_false(object_reclaim(&reclaimed, UINT64_MAX));
         assert_int_equal(object_value_bytes(&reclaimed), strlen("stays"));
         assert_int_equal(object_compare(&reclaimed, &whole), OBJECT_NEWER);
-        assert_int_equal(compare_dots(&reclaimed, &whole), OBJECT_NEWER);
         /* A late retry must still find that the put was applied. */
         assert_int_equal(object_attempts(&reclaimed, &id) != 0, kinds[i] != 0);
 
@@ -94,43 +79,22 @@ static void test_a_second_use_of_an_id_outlives_the_first(void **state)
     assert_string_equal(live(&object), "expiring");
 }
 
-/* In a join, an older node keeps its own bytes and takes the dead ids of the emptied copy. */
-static void test_an_older_node_that_kept_the_value_is_superseded_again(void **state)
+/* Release 0.15 adds a dummy id to its copy when it drops an expired `lww` value. */
+static void test_a_copy_that_0_15_has_emptied_wins_once(void **state)
 {
-    CLEANUP(object_fini) struct object older = {0}, emptied = {0};
+    const struct request_id dummy = request_id_trace(&(struct request_id){0}, 1);
+    CLEANUP(object_fini) struct object ours = {0}, theirs = {0};
 
     (void)state;
-    put_expiring(&older, actor_a, NAMED_LWW, 5);
-    object_join(&emptied, &older);
-    assert_true(object_reclaim(&emptied, EXPIRES_MS));
-    for (unsigned round = 0; round < 2 * REQUEST_TRACES_MAX; round++) {
-        assert_false(object_supersede_unemptied(&emptied, &older));
-        for (unsigned i = 0; i < emptied.dead_count; i++)
-            object_bury(&older, &emptied.dead[i]);
-        assert_int_equal(compare_dots(&emptied, &older), OBJECT_EQUAL);
-        assert_int_equal(object_compare(&emptied, &older), OBJECT_NEWER);
-        assert_true(object_supersede_unemptied(&emptied, &older));
-        assert_int_equal(compare_dots(&emptied, &older), OBJECT_NEWER);
-    }
-}
-
-static void test_emptying_displaces_no_trace_of_a_write(void **state)
-{
-    CLEANUP(object_fini) struct object whole = {0}, emptied = {0};
-
-    (void)state;
-    put_expiring(&whole, actor_a, NAMED_LWW, 5);
-    for (unsigned i = 0; i < REQUEST_TRACES_MAX; i++) {
-        const struct request_id id = named(2 + i), trace = request_id_trace(&id, 1);
-
-        object_bury(&whole, &trace);
-    }
-    object_join(&emptied, &whole);
-    assert_true(object_reclaim(&emptied, EXPIRES_MS));
-    assert_memory_equal(emptied.dead, whole.dead, REQUEST_TRACES_MAX * sizeof(*whole.dead));
-    assert_false(object_supersede_unemptied(&emptied, &whole));
-    object_join(&whole, &emptied);
-    assert_true(objects_equal(&emptied, &whole));
+    put_expiring(&ours, actor_a, NAMED_LWW, 5);
+    assert_true(object_reclaim(&ours, EXPIRES_MS));
+    assert_int_equal(ours.dead_count, 0);
+    object_join(&theirs, &ours);
+    object_bury(&theirs, &dummy);
+    assert_int_equal(object_compare(&ours, &theirs), OBJECT_OLDER);
+    object_join(&ours, &theirs);
+    assert_false(object_reclaim(&ours, UINT64_MAX));
+    assert_true(objects_equal(&ours, &theirs));
 }
 
 int main(void)
@@ -139,8 +103,7 @@ int main(void)
         cmocka_unit_test(test_no_join_brings_the_bytes_back),
         cmocka_unit_test(test_an_emptied_last_write_hides_older_ones_only),
         cmocka_unit_test(test_a_second_use_of_an_id_outlives_the_first),
-        cmocka_unit_test(test_an_older_node_that_kept_the_value_is_superseded_again),
-        cmocka_unit_test(test_emptying_displaces_no_trace_of_a_write),
+        cmocka_unit_test(test_a_copy_that_0_15_has_emptied_wins_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
