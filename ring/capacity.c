@@ -126,7 +126,7 @@ struct capacity capacity_read(struct reader *reader)
     capacity.own_bytes = reader_u64(reader);
     capacity.moved_bytes = reader_u64(reader);
     capacity.partitions = reader_u32(reader);
-    if (reader->rest.size == 0) /* from a node before 0.5 */
+    if (reader->rest.size == 0) /* from a node before 0.5, which must still learn of its removal */
         return capacity;
     capacity.dead_bytes = reader_u64(reader);
     capacity.dead_bytes = MIN(capacity.dead_bytes, capacity.own_bytes);
@@ -149,7 +149,7 @@ struct capacity_memory capacity_read_memory(struct reader *reader)
 {
     struct capacity_memory memory = {0};
 
-    if (reader->rest.size == 0) /* from a node before 0.6 */
+    if (reader->rest.size == 0) /* from a node before 0.6, likewise */
         return memory;
     memory.limit_bytes = reader_u64(reader);
     memory.used_bytes = reader_u64(reader);

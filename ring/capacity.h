@@ -15,7 +15,7 @@ enum { CAPACITY_OVERDRAFT_PART = 4 };
 
 /* The memory of a node's index. */
 struct capacity_memory {
-    uint64_t limit_bytes; /* new keys are refused above this; 0: unknown (before 0.6) */
+    uint64_t limit_bytes; /* new keys are refused above this; 0: unknown */
     uint64_t used_bytes;
     uint64_t own_bytes;  /* for the keys of the partitions that the node serves reads for */
     uint64_t dead_bytes; /* the tombstones' part of `own_bytes` */

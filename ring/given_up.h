@@ -33,6 +33,6 @@ const struct given_up_member *given_up_find_name(const struct given_up *list, co
 void given_up_add(struct given_up *list, const struct given_up_member *member);
 void given_up_forget(struct given_up *list, uint64_t id); /* does nothing if it is not listed */
 
-/* The empty list takes no bytes, so that a node before 0.5 can read an epoch without entries. */
+/* The empty list takes no bytes, so that an epoch without entries keeps its format and digest. */
 void given_up_encode(const struct given_up *list, struct buffer *buffer);
 void given_up_read(struct reader *reader, struct given_up *list);

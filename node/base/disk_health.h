@@ -2,8 +2,7 @@
  *
  * How well a node's disk works. Each loop judges its own use of the disk
  * (node/replica/disk_watch.h), and the result counts toward the node's fitness (fitness.h). The
- * member record still has the disk's health as a field of its own, because nodes before 0.8 know no
- * other reasons for being unfit. */
+ * member record also has the disk's health as a field of its own. */
 #pragma once
 
 /* These numbers are sent in the member record. A node treats an unknown number as DISK_SLOW. */

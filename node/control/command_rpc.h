@@ -37,7 +37,7 @@
  * - `balance_percent`: the partitions of the fullest member; 100 is its share by weight.
  * - `zones_shared`: some partition will have two owners in one zone.
  * - `own_zones_shared`: some nodes were started with other zones than they have in the cluster, and
- *   by those zones, some partition will have two owners in one. A node before 0.13 omits it.
+ *   by those zones, some partition will have two owners in one.
  * - `risk`: what `force` accepts; empty if the plan is safe.
  * - `warning`: a consequence that loses no data, or empty.
  * - `members`: each has `id`, `name`, `region`, `zone`, `weight`, its partitions `before` and

@@ -9,8 +9,8 @@
  * asks for the rest in the usual way, and reports only the errors of that question.
  *
  * The slices of a batch share the bytes that a single slice may have, and the page reserves those
- * in `request_bytes` beforehand. An owner before 0.8 ignores the limit of its slice. Because of
- * such owners, batches begin small, and allow for the largest slice that the page has seen. */
+ * in `request_bytes` beforehand. Batches begin small, and allow for the largest slice that the page
+ * has seen. */
 #include "node/listing/page.h"
 #include "proto/base/memory.h"
 

@@ -11,8 +11,8 @@
  *     damaged u64        left out if it is 0 and nothing follows
  *     size u32, bytes    the figures (node/io/admin/figures.h), only if the ping asked for them
  *     two u64            the copied bytes and the rate; left out if they are 0 and nothing follows
- *     size u32, bytes    the node's findings (node/status/advice.h); left out if it has none, and
- *                        before 0.9. Later versions may append more */
+ *     size u32, bytes    the node's findings (node/status/advice.h); left out if it has none.
+ *                        Later versions may append more */
 #pragma once
 
 #include "proto/base/bytes.h"

@@ -78,7 +78,7 @@ void path_note_repeat(struct peers *peers, unsigned region, uint64_t bytes);
 uint64_t path_repair_window(const struct peers *peers, const struct peer *partner);
 /* Counts a fetched answer. Returns the pause before the next request, in ms. */
 unsigned path_note_fetched(const struct peer *partner, uint64_t bytes);
-/* How many bytes to send in an answer to a partner before 0.4, which names no size itself. 0: the
+/* How many bytes to send in an answer to a question that names no size, as offers do. 0: the
  * partner is in this region. */
 uint32_t path_unpaced_bytes(const struct peer *partner);
 /* Counts an answer to a partner. Returns the pause that the partner should make, in ms. `paced`:

@@ -14,8 +14,7 @@
  *     level u8                             enum verdict; plus 128 for `of_absence`
  *     about, name, bucket, command, text   each a size u16 and so many bytes
  *
- * The name of a token follows the command in its field, after a zero byte. A node before 0.10 shows
- * the field only up to that byte. */
+ * The name of a token follows the command in its field, after a zero byte. */
 #pragma once
 
 #include "node/machine.h"

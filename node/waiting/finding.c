@@ -8,8 +8,7 @@ static bool is_named(struct bytes name, const char *text)
 }
 
 /* Decodes the result of a read. That of a get ends with the entries `changed` and `next_expiry_ms`
- * (get_pack_version). That of a register has neither, because it may come from a node before
- * 0.3. */
+ * (get_pack_version). That of a register has neither. */
 static bool decode_result(struct bytes result, struct finding *finding)
 {
     struct reader reader = {.rest = result};

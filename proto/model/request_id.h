@@ -63,7 +63,7 @@ uint16_t request_id_variant(const struct request_id *id);
 void request_id_set_variant(struct request_id *id, uint16_t variant);
 struct request_id request_id_trace(const struct request_id *id, uint64_t serial);
 
-/* Disguises a context's epoch as an id, so that nodes before 0.2 accept the context. The id is a
+/* A context carries its epoch in the form of an id. The id is a
  * trace with serial number 0, which no write uses. */
 struct request_id request_id_of_epoch(uint64_t epoch);
 uint64_t request_id_epoch(const struct request_id *id); /* 0 if the id carries no epoch */

@@ -9,8 +9,8 @@
  *     NAME read|write|admin|operate [LIMIT...] DIGEST [PREFIX...]
  *
  * with blanks between; DIGEST is 64 hexadecimal digits. A LIMIT is bucket=NAME, requests_per_s=N or
- * bytes_per_s=N, where N may end in KiB, MiB or GiB. Limits stand before the digest, because a
- * node before 0.4 would take any word behind it for a prefix. The token is for the named buckets
+ * bytes_per_s=N, where N may end in KiB, MiB or GiB. Limits stand before the digest, because
+ * any word behind it is a prefix. The token is for the named buckets
  * and for those that begin with a prefix; with neither it is for the whole cluster, as `operate`
  * must be. A prefix that looks like a comment stands in quotes.
  *

@@ -26,11 +26,10 @@ enum timeline_count {
     COUNT_UNAVAILABLE = COUNT_WRITE_US + HISTOGRAM_BOUNDS_MAX + 1,
     COUNT_OTHERS, /* requests that are not for data */
     COUNT_CPU_US,
-    COUNT_HINTS_DELIVERED, /* Nodes before 0.11 send neither this count nor the next two. */
+    COUNT_HINTS_DELIVERED,
     COUNT_READ_REPAIRS,
     COUNT_RECORDS_FETCHED,
-    /* The parts of COUNT_GETS and COUNT_WRITES that were for a register. Nodes before 0.15 send
-     * neither. */
+    /* The parts of COUNT_GETS and COUNT_WRITES that were for a register. */
     COUNT_REGISTER_GETS,
     COUNT_REGISTER_WRITES,
     TIMELINE_COUNTS,

@@ -87,7 +87,7 @@ void value_size_text(uint64_t bytes, char ret_text[static VALUE_TEXT_SIZE])
 
 void value_duration_text(uint64_t ms, char ret_text[static VALUE_TEXT_SIZE])
 {
-    /* Not in days: a node before 0.6 could not read the output of --print-config. */
+    /* Not in days, because scripts may read the output of --print-config. */
     unit_text(ms, duration_units, ARRAY_SIZE(duration_units) - 1, ret_text);
 }
 

@@ -5,7 +5,7 @@
  * name gives such an address, the watch sets `own->next`, and feeds EVENT_ADDRESS_CHANGED.
  *
  * The node then restarts within its process. So gossip, the links and the gate need no rule for a
- * running node whose address changes, and neither do peers of an older release. */
+ * running node whose address changes. */
 #pragma once
 
 #include "node/io/loop/feed.h"

@@ -11,7 +11,7 @@ enum {
 static const uint8_t empty_object[] = {1, 0, 0, 0, 0, 0, 0};
 
 /* If damage has destroyed a key's name, its marker is sent in this bucket, with its position as the
- * key. Nodes before 0.3 merge it like any empty object, which changes nothing. */
+ * key. */
 static const uint8_t nameless_bucket[] = "\0nameless";
 
 bool replica_is_marker(struct bytes object)

@@ -76,7 +76,7 @@ static bool put_after_read(struct requests *requests, struct request *request)
 }
 
 /* Fails the put and returns true if the key holds a counter, set or map. The error is not
- * `wrong_type`, because clients before 0.3 retry after unknown codes. */
+ * `wrong_type`, because programs may rely on the documented `bad_request`. */
 static bool fail_typed(struct requests *requests, struct request *request,
                        const struct object *object)
 {

@@ -24,8 +24,7 @@ enum relay_flag {
     RELAY_MET = 1 << 0,         /* that region has met its quorum */
     RELAY_SEARCHED = 1 << 1,    /* that region was searched completely */
     RELAY_HAD_CONTEXT = 1 << 2, /* an owner there has received all that the context covers */
-    /* Too few owners there have the object for a monotonic read. A node before 0.8 never says so.
-     */
+    /* Too few owners there have the object for a monotonic read. */
     RELAY_UNSETTLED = 1 << 3,
 };
 

@@ -203,7 +203,7 @@ static struct message message_for(struct requests *requests, const struct reques
         onward.options.pw = MIN(onward.options.pw, onward.options.n);
         onward.options.dw = MIN(onward.options.dw, onward.options.n);
     }
-    /* A write-back. Before 0.8, a relay treats it as a write with this `pw`. */
+    /* A write-back, which needs a majority of the owners there. */
     if (relays && relays->of_read) {
         onward.options.set = RPC_OPTION_PW;
         onward.options.pw = RPC_QUORUM_MAJORITY;
