@@ -95,6 +95,11 @@ static bool stays(const struct adviser *adviser, unsigned index)
            !changes_remove(&adviser->removals, adviser->layout->members[index].id);
 }
 
+static bool is_too_old(const struct adviser *adviser, unsigned index)
+{
+    return status_is_too_old(adviser->node, adviser->layout->members[index].id);
+}
+
 static bool has_wrong_address(const struct adviser *adviser, const char *name)
 {
     return advice_has_topic(adviser->findings, "address", name);
@@ -152,7 +157,8 @@ static void advise_on_registers(struct adviser *adviser, const struct loop_statu
            adviser->doubts.silent[index] && !member->removed ? OF_ABSENCE : "",
            "registers have no majority in %llu partitions: %s%s %s",
            (unsigned long long)sum->copies.registers_stopped, member->name, region,
-           member->removed                 ? "was given up, and its copies are being restored"
+           member->removed ? "was given up, and its copies are being restored"
+           : is_too_old(adviser, (unsigned)index) ? "must first be upgraded"
            : adviser->doubts.silent[index] ? "does not answer"
                                            : "must first compare its data with the other owners");
 }
@@ -222,8 +228,8 @@ static bool is_newcomer(const struct adviser *adviser, const struct cluster_memb
 {
     const struct cluster *cluster = &adviser->node->cluster;
 
-    return node->has_meta && node->meta.layout_digest == 0 && cluster_is_stray(cluster, node->id) &&
-           !epoch_awaits_return(cluster->epoch, node->id) &&
+    return node->has_meta && node->meta.layout_digest == 0 && !member_is_too_old(&node->meta) &&
+           cluster_is_stray(cluster, node->id) && !epoch_awaits_return(cluster->epoch, node->id) &&
            strcmp(status_state_of(adviser->node, node->id), "alive") == 0;
 }
 
@@ -343,7 +349,7 @@ static void advise_on_broken_links(struct adviser *adviser, const struct layout_
         const struct layout_member *other = &adviser->layout->members[i];
 
         if (connectivity_link_is_broken(&adviser->node->cluster, member->id, other->id) &&
-            !has_wrong_address(adviser, other->name)) {
+            !has_wrong_address(adviser, other->name) && !is_too_old(adviser, i)) {
             advise(adviser, (struct subject){text->about, member->name, true}, "",
                    "%s and %s have no working connection, so they miss each other's writes, and "
                    "requests go around %s where they can. %s",
@@ -371,6 +377,9 @@ static void advise_on_fitness(struct adviser *adviser, unsigned index)
         unfit &= ~UNFIT_DISK_FAILED;
     if (has_wrong_address(adviser, member->name))
         unfit &= ~(UNFIT_BROKEN_LINK | UNFIT_CUT_OFF);
+    if (status_has_too_old(adviser->node, (int)member->region)) {
+        unfit &= ~UNFIT_CUT_OFF;
+    }
     for (unsigned reason = 1U << (UNFIT_REASONS - 1); reason > 0; reason >>= 1) {
         const struct unfit_text *text = unfit_text_of(reason);
         const char *cure = reason == UNFIT_CUT_OFF && advice_has_alarm(adviser->findings, "address")
@@ -597,7 +606,10 @@ static bool advise_on_lasting_cause(struct adviser *adviser, struct subject subj
     const struct peer *peer = peer_of(&adviser->node->peers, member->id);
     const bool alive = member->state == GOSSIP_ALIVE;
 
-    if (alive && member->meta.unfit & UNFIT_READ_ONLY) {
+    if (status_is_too_old(adviser->node, member->id)) {
+        advise(adviser, subject, "", "%s was given up %s ago. Upgrade it, and it rejoins by itself",
+               subject.name, ago);
+    } else if (alive && member->meta.unfit & UNFIT_READ_ONLY) {
         advise(
             adviser, subject, "",
             "%s was given up %s ago. It runs, but has no room to save its files. Make room on its "
@@ -674,7 +686,7 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
     const struct layout *layout = adviser->layout;
 
     survey(adviser, sum);
-    if (loss_is_of_minority(&adviser->loss)) {
+    if (loss_is_of_minority(&adviser->loss) && !status_has_too_old(adviser->node, -1)) {
         advise(adviser, (struct subject){"majority", "", true}, OF_ABSENCE,
                "only %u of %u members answer, which is no majority: this side may be cut off while "
                "the others serve; check the network first",
@@ -692,12 +704,16 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
     for (unsigned i = 0; i < adviser->node->cluster.member_count; i++)
         advise_on_newcomer(adviser, &adviser->node->cluster.members[i]);
     for (unsigned i = 0; i < layout->region_count; i++) {
-        if (adviser->region_up[i] == 0 && !advise_on_new_region(adviser, i))
+        if (adviser->region_up[i] == 0 && !status_has_too_old(adviser->node, (int)i) &&
+            !advise_on_new_region(adviser, i))
             advise_on_region(adviser, i);
     }
     for (unsigned i = 0; i < layout->member_count; i++) {
         const struct layout_member *member = &layout->members[i];
 
+        if (is_too_old(adviser, i)) {
+            continue;
+        }
         advise_on_fitness(adviser, i);
         if (stays(adviser, i) && !advise_on_opening(adviser, i) && adviser->doubts.silent[i] &&
             !has_wrong_address(adviser, member->name) && !advise_on_udp(adviser, member) &&

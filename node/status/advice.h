@@ -67,7 +67,7 @@ struct rough_time {
 
 struct rough_time rough_time(uint64_t ms);
 
-/* These functions append advice to `list`. The first three may be called only while the node
+/* These functions append advice to `list`. The first four may be called only while the node
  * serves. advise_on_members returns whether some member is away. It guesses no cause for what the
  * members' `findings` explain. */
 bool advise_on_members(const struct node *node, const struct loop_status *sum,
@@ -76,6 +76,7 @@ void advise_on_cluster(const struct node *node, const struct loop_status *sum, b
                        struct buffer *list);
 void advise_on_quorums(const struct node *node, const struct loop_status *sum, bool member_away,
                        struct buffer *list);
+void advise_on_old_nodes(const struct node *node, struct buffer *list);
 void findings_add(const struct node *node, const struct loop_status *sum, struct buffer *list);
 void failures_advise(const struct node *node, const struct loop_status *sum, struct buffer *list);
 void unapplied_advise(const struct node *node, struct buffer *list);

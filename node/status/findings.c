@@ -255,7 +255,7 @@ static void find_on_link(const struct node *node, const struct loop_status *sum,
 {
     const char *from = regions_own_name(node), *to = node->cluster.layout->regions[region].name;
 
-    if (regions_members_up(node, sum, region) == 0) {
+    if (regions_members_up(node, sum, region) == 0 && !status_has_too_old(node, (int)region)) {
         advice_add(list,
                    (struct advice_topic){.level = VERDICT_ALARM, .about = "region", .name = to},
                    "%s in the region %s reaches no member of the region %s, so each_quorum fails "

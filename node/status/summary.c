@@ -64,7 +64,8 @@ static unsigned name_absent(const struct node *node, const struct loop_status *s
     for (unsigned i = 0; i < member_count; i++) {
         const struct layout_member *member = members[i];
 
-        if (member->removed || !status_is_silent(node, sum, member->id))
+        if (member->removed || !status_is_silent(node, sum, member->id) ||
+            status_is_too_old(node, member->id))
             continue;
         if (count++ > 0)
             buffer_append(text, ", ", 2);
@@ -112,6 +113,7 @@ const char *verdict_pack(const struct node *node, const struct loop_status *sum,
 
     findings_add(node, sum, &findings);
     if (serves) {
+        advise_on_old_nodes(node, &list); /* first, because it may be the cause of the rest */
         merge_members_findings(node, &findings);
         member_away = advise_on_members(node, sum, buffer_bytes(&findings), &list);
         advise_on_cluster(node, sum, member_away, &list);
