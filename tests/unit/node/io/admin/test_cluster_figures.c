@@ -173,7 +173,7 @@ static void test_the_gauges_keep_the_positions_that_they_have_in_0_15(void **sta
     assert_int_equal(GAUGE_MEMORY_MAX, 4);
     assert_int_equal(GAUGE_LAYOUT_VERSION, 15);
     assert_int_equal(GAUGE_LINKS, 16);
-    assert_int_equal(GAUGE_INDEXES_BUILDING, 135);
+    assert_int_equal(GAUGE_INDEXES_BUILDING, 58);
 }
 
 static void test_work_stands_still_until_a_record_moves(void **state)
