@@ -25,6 +25,10 @@ HELPERS = pathlib.Path(__file__).parent / 'interfaces'
 HARMLESS = [
     'export type Consistency = Word<',  # It has gained `sloppy_quorum`, and only options have this type.
 ]
+# The breaks that the changelog gives a step for. Empty this list after a release too.
+INTENDED = [
+    '.drop takes limit by name', 'DropOptions has lost or changed',  # A drop takes no limit.
+]
 
 
 def code_of(headers):
@@ -106,7 +110,7 @@ def released_clients(folder):
 @pytest.mark.parametrize('compare', [compare_c, compare_go, compare_typescript, compare_python])
 def test_no_declaration_breaks_a_program_of_the_last_release(compare, tmp_path):
     findings = compare(released_clients(tmp_path), CLIENTS, tmp_path)
-    findings = [finding for finding in findings if not any(part in finding for part in HARMLESS)]
+    findings = [finding for finding in findings if not any(part in finding for part in HARMLESS + INTENDED)]
     assert not findings, '\n'.join(findings)
 
 
