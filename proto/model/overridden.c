@@ -44,19 +44,13 @@ static void mark_plain(const struct object *object, uint64_t stamp_max, bool *lo
     }
 }
 
-static bool outlives(const struct version *a, const struct version *b)
-{
-    return b->expires_ms != 0 && (a->expires_ms == 0 || a->expires_ms > b->expires_ms);
-}
-
-/* Sets lost[i] for each overridden value of a map's field. A value that outlives all later ones
- * stays, because it reappears when they expire. */
+/* Sets lost[i] for each overridden value of a map's field. */
 static void mark_fields(const struct object *object, uint64_t stamp_max, bool *lost)
 {
     CLEANUP(sorted_versions_fini) struct sorted_versions sorted = sort_versions(object, 0);
 
     for (unsigned first = 0, end; first < sorted.count; first = end) {
-        const struct version *longest = NULL; /* of the later values, the one that expires last */
+        const struct version *winner = NULL;
 
         end = item_end(&sorted, first);
         for (unsigned i = end; i-- > first;) {
@@ -64,10 +58,8 @@ static void mark_fields(const struct object *object, uint64_t stamp_max, bool *l
 
             if (version->type != ITEM_VALUE || version->stamp > stamp_max)
                 continue;
-            if (!longest || outlives(version, longest))
-                longest = version;
-            else
-                lost[version - object->versions] = !is_same_write(version, longest);
+            winner = winner ? winner : version;
+            lost[version - object->versions] = !is_same_write(version, winner);
         }
     }
 }
@@ -135,10 +127,11 @@ static bool fields_hide_values(const struct object *object, uint64_t wall_ms, ui
 
         end = item_end(&sorted, first);
         for (unsigned i = end; i-- > first && sorted.at[i]->type == ITEM_VALUE;) {
-            if (winner && hides(winner, sorted.at[i], wall_ms))
+            if (is_recent(sorted.at[i], stamp_max, stamp_now))
+                continue;
+            winner = winner ? winner : sorted.at[i];
+            if (hides(winner, sorted.at[i], wall_ms))
                 return true;
-            if (!winner && !is_recent(sorted.at[i], stamp_max, stamp_now))
-                winner = sorted.at[i];
         }
     }
     return false;

@@ -45,8 +45,8 @@ static bool same_item(const struct version *a, const struct version *b)
     return (!kind_is_counter(a->type) || a->expires_ms == b->expires_ms) && name_compare(a, b) == 0;
 }
 
-/* Sorts each item's versions with the winner last: the longest-lived element, or the latest
- * value. */
+/* Sorts each item's versions with the winner last. That is the one that lives longest, so that no
+ * other appears when it expires. Among values with the same expiry, the latest wins. */
 static int version_order(const void *one, const void *other)
 {
     const struct version *a = *(const struct version *const *)one;
@@ -55,10 +55,10 @@ static int version_order(const void *one, const void *other)
 
     if (order != 0)
         return order;
-    if (a->stamp != b->stamp)
-        return a->stamp < b->stamp ? -1 : 1;
     if (a->expires_ms != b->expires_ms) /* 0 stands for never */
         return a->expires_ms - 1 < b->expires_ms - 1 ? -1 : 1;
+    if (a->stamp != b->stamp)
+        return a->stamp < b->stamp ? -1 : 1;
     return dot_compare(a->dot, b->dot);
 }
 

@@ -3,6 +3,7 @@
  * Reads that go beyond this region. A wide quorum asks the other regions from the start. Any other
  * read asks them only when this region has less than the context covers, or only damaged copies. */
 #include "node/requests/regions/regions.h"
+#include "node/requests/types/types.h"
 
 #include <stdio.h>
 
@@ -14,7 +15,8 @@ static bool uses_what_it_reads(const struct request *request)
 
     first_attempt.retry = false;
     return !request->writes || request->operation->needs_read(&first_attempt) ||
-           (request->change.removes && !request->options.context.data);
+           (request->change.removes && !request->options.context.data) ||
+           typed_adds_expiring(request);
 }
 
 /* True for a region whose addition was cancelled, and whose members have not left yet. */

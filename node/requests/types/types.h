@@ -18,6 +18,8 @@ uint8_t typed_item_flags(const struct request *request);
  * if necessary. Returns as operation.apply does. */
 enum request_next typed_cover(struct requests *requests, struct request *request,
                               struct object_change *change);
+/* Whether the request writes elements or values that expire. Such a change reads first. */
+bool typed_adds_expiring(const struct request *request);
 /* Reads other owners if the coordinator's copy may be outdated. Returns as operation.apply does. */
 enum request_next typed_catch_up(struct requests *requests, struct request *request,
                                  struct object_change *change);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Writes, reads and registers in whole nodes of several regions. */
+#include "proto/model/typed.h"
 #include "tests/unit/node/regions/region_fixture.h"
 
 static void test_a_write_crosses_once_and_reaches_all_owners(void **state)
@@ -89,6 +90,46 @@ static void test_a_wide_read_finds_and_repairs_what_has_not_arrived(void **state
     assert_int_equal(node_rig_values(&f->rig, get(f, 3, "k", RPC_QUORUM_LOCAL)), 0);
     assert_int_equal(node_rig_values(&f->rig, get(f, 3, "k", RPC_QUORUM_EACH)), 1);
     assert_int_equal(node_rig_values(&f->rig, get(f, 3, "k", RPC_QUORUM_LOCAL)), 1);
+}
+
+/* Returns the size of the set. The element expires. */
+static int64_t add_element(struct fixture *f, unsigned machine, const char *element, int32_t r)
+{
+    CLEANUP(buffer_fini) struct buffer change = {0}, bytes = {0};
+    const uint32_t request = ++f->rig.requests;
+
+    rpc_options_default(&f->options);
+    set_quorum(f, RPC_OPTION_R, r);
+    f->options.set |= RPC_OPTION_TTL_MS;
+    f->options.ttl_ms = 60000;
+    pack_map(&change, 1);
+    pack_entry_array(&change, "add", 1);
+    pack_str(&change, element);
+    rpc_request_encode(&(struct rpc_request){.id = request,
+                                             .method = RPC_CHANGE,
+                                             .change.type = DATA_SET,
+                                             .bucket = text("b"),
+                                             .key = text("k"),
+                                             .value = buffer_bytes(&change),
+                                             .options = f->options},
+                       &bytes);
+    node_rig_feed(&f->rig, machine,
+                  &(struct event){.kind = EVENT_CLIENT_BYTES,
+                                  .from = NODE_RIG_CLIENT,
+                                  .bytes = buffer_bytes(&bytes)});
+    node_rig_run(&f->rig, 20);
+    return node_rig_number(&f->rig, request, "size", NULL);
+}
+
+static void test_a_change_whose_items_expire_reads_the_regions_of_its_quorum(void **state)
+{
+    struct fixture *f = form_regions(state, 2, 3, set_region);
+
+    f->rig.no_exchange = true;
+    f->rig.filter = swallow_relayed_writes;
+    assert_int_equal(add_element(f, 0, "x", RPC_QUORUM_LOCAL), 1);
+    assert_int_equal(add_element(f, 3, "y", RPC_QUORUM_LOCAL), 1);
+    assert_int_equal(add_element(f, 3, "y", RPC_QUORUM_EACH), 2);
 }
 
 static uint32_t get_with_context_of(struct fixture *f, unsigned machine, const char *key,
@@ -233,6 +274,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_region_that_never_answers_is_named, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_wide_read_finds_and_repairs_what_has_not_arrived,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_a_change_whose_items_expire_reads_the_regions_of_its_quorum, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_get_is_never_older_than_its_context, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_key_that_one_region_has_lost_is_read_from_another,

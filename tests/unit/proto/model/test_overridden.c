@@ -101,8 +101,10 @@ static void test_fields(void **state)
 {
     static const struct example examples[] = {
         {"the latest wins", 3, {{10, 0, 0, 0}, {30, 0, 0, 0}, {20, 0, 2000, 0}}, 2, false},
-        {"it will appear", 2, {{10, 0, 0, 0}, {20, 0, 2000, 0}}, 3, true},
-        {"only one will", 3, {{10, 0, 2500, 0}, {20, 0, 3000, 0}, {30, 0, 2000, 0}}, 6, true},
+        {"one never expires", 2, {{10, 0, 0, 0}, {20, 0, 2000, 0}}, 1, false},
+        {"the last to expire", 3, {{10, 0, 2500, 0}, {20, 0, 3000, 0}, {30, 0, 2000, 0}}, 2, false},
+        {"a recent loser", 2, {{10, 0, 0, 0}, {60, 0, 2000, 0}}, 3, false},
+        {"a loser from the future", 2, {{10, 0, 0, 0}, {80, 0, 2000, 0}}, 3, true},
         {"a recent winner", 2, {{10, 0, 0, 0}, {60, 0, 0, 0}}, 3, false},
     };
 
