@@ -58,7 +58,7 @@ struct shoal_edit {
     enum shoal_action action;
     struct shoal_bytes name; /* the element or field: up to 1,024 bytes */
     struct shoal_bytes value;
-    int64_t amount; /* may be negative; sums wrap at 64 bits */
+    int64_t amount; /* may be negative; an overflow of the sum is refused */
 };
 
 struct shoal_edits {

@@ -6,6 +6,7 @@
 #include "node/requests/types/types.h"
 #include "node/requests/writing.h"
 #include "proto/model/typed_edit.h"
+#include "proto/wire/rpc_options.h"
 
 enum {
     JOINED_MAX = 1024,
@@ -88,20 +89,65 @@ enum request_next increments_fail_late(struct requests *requests, struct request
                                 : "the timeout passed before this node could write");
 }
 
-int64_t increments_sum(struct requests *requests, struct request *leader)
+enum request_next increments_fail_overflow(struct requests *requests, struct request *request,
+                                           struct bytes field)
+{
+    static const char range[] = "it must be from -2^63 to 2^63 - 1";
+
+    if (request->change.type == DATA_COUNTER) {
+        return request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
+                            "the sum would overflow: %s", range);
+    }
+    return request_fail(requests, request, RPC_BAD_REQUEST, &RPC_NOT_APPLIED,
+                        "the sum would overflow in the field '%s': %s", rpc_quote(field).text,
+                        range);
+}
+
+static int64_t counter_in(const struct object *object, uint64_t wall_ms)
+{
+    CLEANUP(items_fini) struct items items = {0};
+
+    items_of(&items, object, wall_ms);
+    items_sum_windows(&items);
+    return items.count > 0 && items.at[0].kind == ITEM_COUNTER ? items.at[0].count : 0;
+}
+
+/* Adds the amount to the value, unless the sum would overflow. */
+static bool add_if_it_fits(int64_t *value, int64_t amount)
+{
+    int64_t sum;
+
+    if (__builtin_add_overflow(*value, amount, &sum))
+        return false;
+    *value = sum;
+    return true;
+}
+
+bool increments_sum(struct requests *requests, struct request *leader, const struct object *object,
+                    int64_t *ret_sum)
 {
     struct request *next = leader->writing.riders ? TAILQ_FIRST(&leader->increments.riders) : NULL;
+    int64_t value = next ? counter_in(object, requests->env->wall_ms) : 0;
     uint64_t sum = (uint64_t)leader->amount;
 
+    if (!add_if_it_fits(&value, leader->amount)) {
+        increments_fail_overflow(requests, leader, bytes_of(NULL, 0));
+        return false;
+    }
     for (struct request *rider; (rider = next);) {
         next = TAILQ_NEXT(rider, writing.in_queue);
-        if (requests->env->now_ms >= rider->deadline_ms) /* its timer may not have fired yet */
+        if (requests->env->now_ms >= rider->deadline_ms) { /* its timer may not have fired yet */
             request_advance(requests, rider, increments_fail_late(requests, rider));
-        else
+        } else if (!add_if_it_fits(&value, rider->amount)) {
+            request_advance(requests, rider,
+                            increments_fail_overflow(requests, rider, bytes_of(NULL, 0)));
+        } else {
             sum += (uint64_t)rider->amount;
+        }
     }
     leader->increments.value = (int64_t)(sum - (uint64_t)leader->amount);
-    return (int64_t)sum;
+    *ret_sum = (int64_t)sum;
+    return true;
 }
 
 static void pack_value(int64_t value, uint64_t expires_ms, struct map_writer *map)

@@ -42,9 +42,14 @@ enum request_next typed_check_limits(struct requests *requests, struct request *
 /* increments.c. Attaches the increment, as a *rider*, to an earlier one that waits for the same
  * counter, its *leader*. Returns false if it cannot. */
 bool increments_ride(struct requests *requests, struct request *request);
-/* Returns the sum of the leader's and the riders' amounts, after failing the riders that are
- * late. */
-int64_t increments_sum(struct requests *requests, struct request *leader);
+/* Sums up the leader's and the riders' amounts, after failing the riders that are late, or would
+ * overflow the counter in `object`. Returns false after failing the leader for an overflow. An
+ * increment without riders is not checked, because the edit finds its overflow at less cost. */
+MUST_CHECK bool increments_sum(struct requests *requests, struct request *leader,
+                               const struct object *object, int64_t *ret_sum);
+/* `field` is the name of the counter, if it is in a map. */
+enum request_next increments_fail_overflow(struct requests *requests, struct request *request,
+                                           struct bytes field);
 /* Implements `describe`. `value` is the counter's value after all joined increments. */
 void increments_describe(struct request *leader, int64_t value, struct map_writer *map);
 /* Answers the leader and its riders. */

@@ -41,7 +41,12 @@ def check_counters(one, other):
     assert read(other, 'hits')['value'] == -7
     other('delete', 'b', 'hits', {'w': 'all'})
     assert read(one, 'hits') == {'type': None}
-    assert [add(one, 'hits', amount)['value'] for amount in (0, 2 ** 63 - 1, 1)] == [0, 2 ** 63 - 1, -2 ** 63]
+    assert [add(one, 'hits', amount)['value'] for amount in (0, 2 ** 63 - 1)] == [0, 2 ** 63 - 1]
+    refused('bad_request', 'would overflow', add, one, 'hits', 1)
+    one('change', 'b', 'sums', 'map', {'add': {'low': -2 ** 63}}, {'w': 'all'})
+    refused('bad_request', "overflow in the field 'low'",
+            one, 'change', 'b', 'sums', 'map', {'add': {'other': 1, 'low': -1}})
+    assert one('change', 'b', 'sums', 'map', {'remove': ['low'], 'add': {'low': -1}})['size'] == 1
 
 
 def check_expiry(call):

@@ -93,7 +93,7 @@ def test_an_import_restores_an_export_and_can_be_repeated(cluster):
     new.start()
     with_types([new])
     old.call('put', 'b', 'p', '5')
-    for expiry, amount in (0, HUGE), (LATER, -1), (LATER + 1, 5):
+    for expiry, amount in (0, HUGE), (LATER, -1), (LATER + 1, -5):
         old.call('change', 'b', 'n', 'counter', {'add': amount}, {'expires_ms': expiry})
         old.call('change', 'b', 's', 'set', {'add': [b'\xff%d' % expiry, '']}, {'expires_ms': expiry})
         old.call('change', 'b', 'm', 'map', {'set': {str(expiry): b'\0'}, 'add': {'n': amount}},
