@@ -84,7 +84,8 @@ static void begin_add(struct sim_cluster *cluster, struct types_key *held, unsig
         while (held->pending[held->next_bit] != 0);
         held->pending[held->next_bit] = held->add_count + 1;
         add.amount = UINT64_C(1) << held->next_bit;
-        add.amount |= prng_next(&cluster->types.prng) << TYPES_AMOUNT_BITS;
+        if (prng_chance(&cluster->types.prng, 125000) && cluster->types.drawing)
+            add.amount |= prng_next(&cluster->types.prng) << TYPES_AMOUNT_BITS;
     }
     held->adds[held->add_count++] = add;
 }
@@ -340,6 +341,55 @@ static void check_get(struct sim_cluster *cluster, unsigned key, const struct ty
 
 /* --- answers -------------------------------------------------------------------------------- */
 
+/* The answer to a change does not count the owners of its read, so this goes by its `pr`. */
+void types_check_replaces(struct sim_cluster *cluster, unsigned key, const struct types_mint *mint)
+{
+    const struct types_key *held = &cluster->types_checker.keys[key];
+    struct types_op read = held->ops[held->adds[mint->add].op];
+
+    if (mint->expires_ms == 0 || read.method != RPC_CHANGE || cluster->checker.sites.count > 0 ||
+        cluster->checker.outsiders)
+        return;
+    read.owners =
+        MIN(levels_count(read.options.pr, cluster->n_max - cluster->checker.copies_lacking),
+            levels_count(read.options.pw, cluster->n_max - cluster->checker.copies_lacking));
+    for (unsigned add = 0; add < held->add_count; add++) {
+        if (held->adds[add].item == held->adds[mint->add].item && held->adds[add].applied &&
+            !adds_have(&mint->replaces, add) && !adds_have(&held->replaced, add) &&
+            must_see(cluster, &held->ops[held->adds[add].op], &read) &&
+            !types_may_be_gone(cluster, key, add))
+            types_broken(cluster, key, "add %u expires, and leaves add %u", mint->add, add);
+    }
+}
+
+bool types_may_overflow(const struct types_key *key, const struct rpc_response *response)
+{
+    static const char words[] = "the sum would overflow";
+    bool has_large = false;
+
+    for (unsigned add = 0; add < key->add_count; add++)
+        has_large |= key->adds[add].amount >> TYPES_AMOUNT_BITS != 0;
+    return has_large && rpc_error_of(response->code) == RPC_BAD_REQUEST &&
+           memmem(response->message.data, response->message.size, words, sizeof(words) - 1);
+}
+
+static void check_sums(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
+                       const msgpack_object *result)
+{
+    const struct types_key *held = &cluster->types_checker.keys[key];
+    struct types_shown shown;
+    int64_t before;
+
+    if (!types_read_shown(held, result, &shown))
+        types_broken(cluster, key, "node %u gives a malformed answer", op->node);
+    for (unsigned i = 0; i < op->add_count; i++) {
+        if (kind_is_counter(op->items[i] / TYPES_NAMES) &&
+            __builtin_sub_overflow((int64_t)shown.values[op->items[i]],
+                                   (int64_t)held->adds[op->first_add + i].amount, &before))
+            types_broken(cluster, key, "add %u has overflowed its sum", op->first_add + i);
+    }
+}
+
 /* A refused increment keeps no bit, so the checker notices if a node applies it later. */
 static void end_add(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
                     unsigned add)
@@ -375,4 +425,6 @@ void types_checker_ended(struct sim_cluster *cluster, unsigned key, unsigned ind
     }
     if (op->method == RPC_GET && result)
         check_get(cluster, key, op, result);
+    if (op->method == RPC_CHANGE && result)
+        check_sums(cluster, key, op, result);
 }

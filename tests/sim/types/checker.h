@@ -5,6 +5,8 @@
  *  - a record or an answer counts an increment twice, or one that was refused
  *  - a counter ends with another value than what was applied, minus what removes saw
  *  - an add is lost that no remove saw, or one returns that a remove saw
+ *  - an add that expires leaves an earlier one of its item, although its read overlaps that write
+ *  - an increment is acknowledged that overflows its coordinator's sum, or a small one is refused
  *  - two bases that end in the same epoch differ
  *  - a read lacks a write although their quorums overlap
  *  - idle twins, old shares or removed counters pile up, or a deleted key stays
@@ -31,7 +33,7 @@ enum {
     TYPES_NAMES = 4, /* of elements, and of fields */
     TYPES_ITEMS = (ITEM_MAP_COUNTER + 1) * TYPES_NAMES,
     TYPES_ADDS = 2048,      /* of one key in a run */
-    TYPES_AMOUNT_BITS = 56, /* the bits above them are random */
+    TYPES_AMOUNT_BITS = 56, /* in some amounts, the bits above them are random */
     TYPES_OP_ADDS = 2,
 };
 
@@ -238,6 +240,10 @@ uint64_t types_sum(const struct types_key *key, const struct add_set *increments
 
 /* answers.c */
 bool types_checker_has_room(const struct types_key *key, unsigned adds);
+/* Whether the error says that a sum would overflow, and the key's amounts are large enough. */
+bool types_may_overflow(const struct types_key *key, const struct rpc_response *response);
+/* Checks what a new element or value replaces. */
+void types_check_replaces(struct sim_cluster *cluster, unsigned key, const struct types_mint *mint);
 /* Returns the request's index. `context` is a token, or empty. */
 unsigned types_checker_begin(struct sim_cluster *cluster, unsigned key, const struct types_op *op,
                              struct bytes context);

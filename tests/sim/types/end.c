@@ -35,7 +35,8 @@ static bool succeeds(struct sim_cluster *cluster, const struct types_order *orde
     for (unsigned i = 0; i < TRIES_MAX; i++) {
         const struct types_op *op = types_call(cluster, order);
 
-        if (!op || op->state == OP_DONE)
+        /* Only an overflow gets here as a bad request, and it would come again. */
+        if (!op || op->state == OP_DONE || op->error == RPC_BAD_REQUEST)
             return op;
         if (!cluster_run(cluster, cluster->heap.now_us + SECOND_US / 2))
             return false;
@@ -59,8 +60,8 @@ static bool read_all(struct sim_cluster *cluster, unsigned key, unsigned node)
 struct remains {
     struct add_set live, replaced; /* the second by live ones */
     struct types_shown shown;
-    uint64_t stamps[TYPES_ITEMS]; /* of the shown values */
-    uint32_t open;                /* items that may show something else, by bit */
+    unsigned __int128 ranks[TYPES_ITEMS]; /* of the shown values: the expiry, then the stamp */
+    uint32_t open;                        /* items that may show something else, by bit */
 };
 
 static void note_item(const struct sim_cluster *cluster, unsigned item, uint64_t expires_ms,
@@ -84,6 +85,9 @@ static void find_remains(struct sim_cluster *cluster, unsigned key, const struct
         const struct version *version = &object->versions[i];
         const struct types_mint *mint = types_mint_of(held, version->dot);
         const unsigned item = mint ? held->adds[mint->add].item : 0;
+        const unsigned __int128 rank =
+            (unsigned __int128)(version->expires_ms ? version->expires_ms : UINT64_MAX) << 64 |
+            version->stamp;
 
         if (!mint || (version->expires_ms > 0 && version->expires_ms <= wall_ms))
             continue;
@@ -91,10 +95,10 @@ static void find_remains(struct sim_cluster *cluster, unsigned key, const struct
         adds_join(&remains->replaced, &mint->replaces);
         if (item > 0)
             note_item(cluster, item, version->expires_ms, remains);
-        if (version->type != ITEM_VALUE || version->stamp < remains->stamps[item])
+        if (version->type != ITEM_VALUE || rank < remains->ranks[item])
             continue;
-        remains->open |= (unsigned)(version->stamp == remains->stamps[item]) << item;
-        remains->stamps[item] = version->stamp;
+        remains->open |= (unsigned)(rank == remains->ranks[item]) << item;
+        remains->ranks[item] = rank;
         remains->shown.values[item] = mint->add;
     }
     types_read_counters(cluster, key, object, &counters);

@@ -79,6 +79,7 @@ static void learn_mint(struct sim_cluster *cluster, unsigned key, const struct o
         adds_put(&mint.replaces, former->add);
         adds_join(&mint.replaces, &former->replaces);
     }
+    types_check_replaces(cluster, key, &mint);
     if (held->mint_count % 64 == 0)
         held->mints = mem_resize(held->mints, held->mint_count + 64, sizeof(mint));
     held->mints[held->mint_count++] = mint;

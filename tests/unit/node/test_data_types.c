@@ -497,6 +497,116 @@ static void test_riders_share_a_failure_and_outlive_a_late_leader(void **state)
     assert_int_equal(number(f, first + 1, "may_apply"), 1);
 }
 
+static void test_only_the_joined_increments_that_overflow_fail(void **state)
+{
+    static const int64_t amounts[] = {-1, INT64_MAX, INT64_MAX, 2, 1};
+    static const bool refused[] = {true, false, false, true, false};
+    struct fixture *f = begin(state, 3);
+
+    for (unsigned skipped = 0; skipped < 2; skipped++) { /* with a leader that fails, and without */
+        const char *key = skipped ? "k" : "other";
+        const uint32_t first = end_turn(f, 0, send_change(f, 0, key, "add", NULL, INT64_MIN)) + 1;
+
+        for (unsigned i = skipped; i < ARRAY_SIZE(amounts); i++)
+            (void)send_change(f, 0, key, "add", NULL, amounts[i]);
+        (void)end_turn(f, 0, 0);
+        for (unsigned i = skipped; i < ARRAY_SIZE(amounts); i++)
+            assert_string_equal(code(f, first + i - skipped), refused[i] ? "bad_request" : "");
+    }
+}
+
+static uint32_t set_field(struct fixture *f, unsigned machine, const char *value, uint64_t ttl_ms)
+{
+    CLEANUP(buffer_fini) struct buffer change = {0};
+
+    pack_map(&change, 1);
+    pack_str(&change, "set");
+    pack_map(&change, 1);
+    pack_entry_str(&change, "role", value);
+    f->options.ttl_ms = ttl_ms;
+    f->options.set |= RPC_OPTION_TTL_MS;
+    if (ttl_ms == 0)
+        f->options.set &= ~RPC_OPTION_TTL_MS;
+    return end_turn(f, machine, send_packed(f, machine, "k", DATA_MAP, &change));
+}
+
+static void test_an_item_that_expires_replaces_what_its_coordinator_has_missed(void **state)
+{
+    struct fixture *f = begin(state, 3);
+
+    f->rig.filter = keeps_first_behind;
+    f->rig.no_exchange = true;
+    assert_string_equal(code(f, set_field(f, 1, "admin", 0)), "");
+    assert_int_equal(stored_size(f, 0), 0);
+    assert_string_equal(code(f, set_field(f, 0, "guest", 100)), "");
+    node_rig_run(&f->rig, 200);
+    rpc_options_default(&f->options);
+    assert_int_equal(number(f, end_turn(f, 1, send_change(f, 1, "k", "add", "x", 0)), "size"), 1);
+}
+
+static void test_of_concurrent_values_the_one_that_lives_longest_is_shown(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    const struct buffer *answer;
+
+    keep_apart(f);
+    set_quorum(f, RPC_OPTION_R, 1);
+    assert_string_equal(code(f, set_field(f, 0, "admin", 60000)), "");
+    assert_string_equal(code(f, set_field(f, 1, "guest", 30000)), "");
+    f->rig.filter = NULL;
+    answer = &f->rig.answers[get(f, 2)].bytes;
+    assert_non_null(memmem(answer->data, answer->size, "admin", 5));
+}
+
+/* A library that has read the context sends the change without `r` and `pr`. */
+static void test_a_remove_beside_an_item_that_expires_keeps_its_sloppy_quorum(void **state)
+{
+    struct fixture *f = begin(state, 4);
+    CLEANUP(buffer_fini) struct buffer change = {0};
+    char key[NODE_RIG_KEY_SIZE];
+
+    node_rig_key(&f->rig, (unsigned[]){0, 1, 2}, 3, 0, key);
+    (void)end_turn(f, 0, send_change(f, 0, key, "add", "x", 0));
+    use_context(f, end_turn(f, 0, node_rig_get(&f->rig, 0, key, NULL)));
+    node_rig_kill(&f->rig, 1);
+    node_rig_kill(&f->rig, 2);
+    node_rig_run(&f->rig, 100);
+    f->options.set |= RPC_OPTION_PW | RPC_OPTION_TTL_MS;
+    f->options.pw = 1;
+    f->options.ttl_ms = 60000;
+    pack_map(&change, 2);
+    pack_entry_array(&change, "add", 1);
+    pack_str(&change, "y");
+    pack_entry_array(&change, "remove", 1);
+    pack_str(&change, "x");
+    assert_string_equal(code(f, end_turn(f, 0, send_packed(f, 0, key, DATA_SET, &change))), "");
+}
+
+static bool loses_reads(void *context, unsigned from, unsigned to, const struct message *message)
+{
+    (void)context;
+    (void)from;
+    (void)to;
+    return message->kind != MESSAGE_READ;
+}
+
+static void test_only_items_that_expire_need_a_read(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    uint32_t request;
+
+    f->rig.filter = loses_reads;
+    request = set_field(f, 0, "guest", 60000);
+    node_rig_run(&f->rig, TIMEOUT_MS_DEFAULT);
+    assert_string_equal(code(f, request), "timeout");
+    assert_int_equal(number(f, request, "may_apply"), 0);
+    assert_int_equal(stored_size(f, 0), 0);
+    assert_string_equal(code(f, end_turn(f, 0, send_change(f, 0, "n", "add", NULL, 1))), "");
+    f->options.set |= RPC_OPTION_KEY_TTL_MS;
+    f->options.key_ttl_ms = 60000;
+    assert_string_equal(code(f, set_field(f, 0, "admin", 0)), "");
+}
+
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int main(void)
@@ -517,6 +627,11 @@ int main(void)
         TEST(test_a_plain_put_does_not_take_an_element_whose_successor_is_missing),
         TEST(test_increments_of_one_turn_are_one_write),
         TEST(test_riders_share_a_failure_and_outlive_a_late_leader),
+        TEST(test_only_the_joined_increments_that_overflow_fail),
+        TEST(test_an_item_that_expires_replaces_what_its_coordinator_has_missed),
+        TEST(test_of_concurrent_values_the_one_that_lives_longest_is_shown),
+        TEST(test_a_remove_beside_an_item_that_expires_keeps_its_sloppy_quorum),
+        TEST(test_only_items_that_expire_need_a_read),
     };
 
     return hash_start() < 0 ? 1 : cmocka_run_group_tests(tests, NULL, NULL);
