@@ -57,12 +57,14 @@ static bool is_on_page(const struct page *page, struct bytes entry, struct bytes
 static void find_shown_terms(const struct page_entry *entry, struct bytes fields,
                              struct buffer *ret_terms)
 {
+    const struct bytes element = term_element_in(fields, entry->record.term);
+
     buffer_clear(ret_terms);
     for (unsigned i = 0; i < entry->shown_count; i++) {
         if (entry->is_register)
-            terms_of_value(fields, entry->state.value, ret_terms);
+            terms_of_value_with(fields, element, entry->state.value, ret_terms);
         else if (!version_is_item(entry->shown[i]))
-            terms_of_value(fields, entry->shown[i]->value, ret_terms);
+            terms_of_value_with(fields, element, entry->shown[i]->value, ret_terms);
     }
 }
 
@@ -229,6 +231,20 @@ void query_take_entries(struct listing *listing, struct page *page, struct scan_
     page->ended = part.last.size == 0;
     if (!page->ended)
         scan_page_pass(page, part.last);
+}
+
+struct bytes query_take_proof(struct listing *listing, struct page *page, struct scan_part part)
+{
+    struct query *query = page->index_query;
+    CLEANUP(matches_fini) struct matches matches = {0};
+    const unsigned settled = cut_at_doubt(page, &part);
+
+    find_matches(listing, page, &part, settled, &matches);
+    for (unsigned i = 0; i < matches.count; i++) {
+        query->is_misordered |=
+            query_cannot_order(query, buffer_bytes(&query->unproven), matches.at[i].place);
+    }
+    return part.last;
 }
 
 /* The get must hear as many owners as the query, even if the bucket's default is lower. */

@@ -182,14 +182,6 @@ static int choose_index(const struct indexes *indexes, struct bytes bucket,
 
 /* --- the range --- */
 
-/* Makes the term the first string of bytes that sorts behind all which begin with it. */
-static void step_over(struct term *term)
-{
-    while (term->data[term->size - 1] == UINT8_MAX)
-        term->size--;
-    term->data[term->size - 1]++;
-}
-
 /* Narrows the range by one bound. It keeps only scalars of the bound's type. */
 static void take_bound(enum query_bound bound, const struct term *scalar, struct term *low,
                        struct term *high)
@@ -203,9 +195,9 @@ static void take_bound(enum query_bound bound, const struct term *scalar, struct
     else
         from.size = 1;
     if (bound == QUERY_ABOVE)
-        step_over(&from);
+        term_step_over(&from);
     if (bound != QUERY_BELOW)
-        step_over(&to);
+        term_step_over(&to);
     if (bytes_compare(term_bytes(&from), term_bytes(low)) > 0)
         *low = from;
     if (bytes_compare(term_bytes(&to), term_bytes(high)) < 0)
@@ -219,6 +211,8 @@ static void find_range(const struct query_text *text, struct query *query)
     const bool fitted = fits(text, &index, &equalities);
 
     assert(fitted);
+    query->equalities_size = equalities.size;
+    query->is_ordered = list_of(buffer_bytes(&text->fields)).count > text->equalities;
     for (unsigned bound = 0; bound < QUERY_BOUNDS; bound++)
         if (text->bounds[bound].size > 0)
             take_bound(bound, &text->bounds[bound], &low, &high);
@@ -255,6 +249,7 @@ void query_free(struct query *query)
     buffer_fini(&query->high);
     buffer_fini(&query->start);
     buffer_fini(&query->places);
+    buffer_fini(&query->unproven);
     map_fini(&query->shown);
     mem_free(query);
 }

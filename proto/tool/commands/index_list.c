@@ -143,8 +143,8 @@ static void print_advice(const json_t *row)
     }
     if (json_get_number(row, "too_many_terms") > 0) {
         begin_advice(row);
-        puts(" has values with too many terms.\nQueries find only the first 1,000 elements of an "
-             "array, so split such a value into several.");
+        puts(" has values with too many terms.\nQueries must read each array of more than 1,000 "
+             "elements, so split such values if there are many.");
     }
 }
 

@@ -72,6 +72,66 @@ def test_a_query_finds_what_a_get_shows_or_is_refused(cluster):
     assert 'hidden' not in b.log() and cursor.decode() not in b.log()
 
 
+def store(node, documents, registers):
+    values = {key: json.dumps(document) for key, document in documents.items()}
+    if not registers:
+        fill(node, 'b', values, w=3)
+        return
+    for key, value in values.items():
+        node.call('register_put', 'b', key, value)
+
+
+@pytest.mark.parametrize('registers', [False, True])
+def test_a_query_finds_every_element_of_a_long_array_in_its_place(cluster, registers):
+    a, b, _ = cluster.start('abc')
+    indexes = ['members[]'], ['team', 'members[]', 'rank']
+    for fields in indexes:
+        declare(a, 'b', *fields)
+    others = [f'u{i}' for i in range(1000)]
+    arrays = ['ann'], [*others, 'ann'], [*others, 'bob'], ['ann', *others, 'ann']
+    documents = {f'k{i:02}': {'team': i % 3 == 0, 'rank': -i, 'members': arrays[i % 4]} for i in range(24)}
+    store(a, documents, registers)
+    anns = [key for key, document in documents.items() if 'ann' in document['members']]
+    ranked = [key for key in reversed(anns) if not documents[key]['team'] and documents[key]['rank'] < -1]
+    for limit, reverse in itertools.product((1, 4, 100), (False, True)):
+        options = {'registers': registers, 'limit': limit, 'reverse': reverse}
+        step = -1 if reverse else 1
+        assert keys(b, 'b', {'where': {'members': 'ann'}}, **options) == anns[::step]
+        assert keys(b, 'b', {'where': {'members': 'ann', 'team': False}, 'order_by': 'rank', 'below': -1},
+                    **options) == ranked[::step]
+    assert keys(b, 'b', {'where': {'members': 'eve'}}, registers=registers) == []
+
+
+@pytest.mark.parametrize('registers', [False, True])
+def test_long_strings_come_in_order_or_the_page_fails(cluster, registers):
+    a, b, _ = cluster.start('abc')
+    declare(a, 'b', 'owner', 'path')
+    folder = 'x' * 64
+    query = {'where': {'owner': 'ann'}, 'order_by': 'path'}
+    paths = {'a': 'w' + folder, **{f'k{i:02}': folder + '1' for i in range(40)}, 'z': 'y' + folder}
+    store(a, {key: {'owner': 'ann', 'path': path} for key, path in paths.items()}, registers)
+    store(a, {'other': {'owner': 'bob', 'path': folder + '0'}}, registers)
+    for limit in 3, 100:
+        assert keys(b, 'b', query, registers=registers, limit=limit) == list(paths)
+        assert keys(b, 'b', query, registers=registers, limit=limit, reverse=True) == list(paths)[::-1]
+    cursor = page(b, 'b', query, registers=registers)['entries'][-2]['cursor']
+
+    store(a, {'late': {'owner': 'ann', 'path': folder + '0'}}, registers)
+    for limit, reverse in itertools.product((2, 3, 100), (False, True)):
+        refused('bad_request', 'first 64 bytes',
+                lambda: page(b, 'b', query, registers=registers, limit=limit, reverse=reverse))
+    assert len(page(b, 'b', query, registers=registers, limit=1)['entries']) == 1
+    assert keys(b, 'b', {**query, 'at_least': 'y'}, registers=registers) == ['z']
+    assert len(keys(b, 'b', {'where': {'owner': 'ann'}}, registers=registers, limit=7)) == 43
+    refused('bad_request', 'at most 63 bytes', page, b, 'b', {**query, 'above': folder + '0'})
+
+    # Only the cursor is left to show that the other string has come before.
+    store(a, {key: {} for key in paths}, registers)
+    refused('bad_request', 'first 64 bytes',
+            lambda: [page(b, 'b', query, registers=registers, cursor=cursor, reverse=reverse)
+                     for reverse in (False, True)])
+
+
 def test_a_busy_key_stays_on_its_page(cluster):
     nodes = cluster.start('abc')
     declare(nodes[0], 'b', 'status', 'updated')

@@ -220,6 +220,14 @@ static bool has_reason(const struct rpc_response *response, const char *wanted)
            bytes_equal(reason, bytes_of_string(wanted));
 }
 
+static bool is_unsortable(const struct rpc_response *response)
+{
+    static const char words[] = "an index cannot sort";
+
+    return rpc_error_of(response->code) == RPC_BAD_REQUEST &&
+           memmem(response->message.data, response->message.size, words, sizeof(words) - 1);
+}
+
 static bool may_fail(const struct sim_cluster *cluster, const struct walk *walk,
                      const struct rpc_response *response)
 {
@@ -232,6 +240,8 @@ static bool may_fail(const struct sim_cluster *cluster, const struct walk *walk,
 
     if (has_reason(response, "bad_cursor"))
         return false;
+    if (is_unsortable(response))
+        return inquiry_sorts_long_strings(&walk->inquiry);
     if (!index->declared || index->in_doubt || index->declared_us >= page->begin_us)
         return true;
     /* A node that was restored or left behind may serve in an epoch without the declaration. */
@@ -264,6 +274,7 @@ static void take_failure(struct sim_cluster *cluster, struct querier *querier,
     }
     walk_page_end(cluster, walk, NULL, 0);
     cluster->queries.counts.failures++;
+    walk->unsortable = is_unsortable(response);
     if (++walk->failures == FAILURES_MAX || rpc_error_of(response->code) == RPC_BAD_REQUEST)
         end_walk(cluster, querier);
     else
@@ -435,6 +446,10 @@ static bool walk_finally(struct sim_cluster *cluster, unsigned index, bool regis
         querier_begin(cluster, querier, &walk);
         if (!querier_await(cluster, querier))
             return false;
+        if (querier->walk.unsortable) { /* The others can still be compared. */
+            walk.inquiry = inquiry_for_numbers(walk.inquiry);
+            continue;
+        }
         /* The copies of a register may differ in their promises alone. */
         if (querier->walk.complete && (registers || !querier->walk.pages[0].disputed))
             return true;

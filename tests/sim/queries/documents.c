@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/queries/documents.h"
 
-#define LONG_TEXT "0123456789012345678901234567890123456789012345678901234567890123456789"
+#include "proto/base/hash.h"
+
+#define LONG_TEXT       "0123456789012345678901234567890123456789012345678901234567890123456789"
+#define TEN_TIMES(text) text text text text text text text text text text
 
 const char *const document_indexes[DOCUMENT_INDEXES][DOCUMENT_FIELDS_MAX] = {
     {"meta.rank"},
@@ -56,11 +59,16 @@ static const struct scalar ranks[] = {
     {"\"a\\\"\"", STRING, 16, "a\""},
     {"\"ab\"", STRING, 17, "ab"},
     {"\"b\"", STRING, 18, "b"},
-    {"\"\\u00e9\"", STRING, 19, "\xc3\xa9"},
-    {.json = "{\"rank\":1}", OTHER, 20},
-    {.json = "[1]", OTHER, 20},
+    {"\"\\u00e9\"", STRING, 22, "\xc3\xa9"},
+    {.json = "{\"rank\":1}", OTHER, 23},
+    {.json = "[1]", OTHER, 23},
+    {"\"c" LONG_TEXT "1\"", STRING, 19, "c" LONG_TEXT "1"},
+    {"\"c" LONG_TEXT "2\"", STRING, 20, "c" LONG_TEXT "2"},
+    {"\"c" LONG_TEXT "3\"", STRING, 21, "c" LONG_TEXT "3"},
 };
 enum { SMALL_RANKS = 4 }; /* from the second row on */
+/* The last rows are strings that an index cannot sort, and that cannot be bounds. */
+enum { LONG_RANKS = 3, FIRST_LONG_RANK = ARRAY_SIZE(ranks) - LONG_RANKS };
 
 enum { RED = 1, BLUE, UNTAGGED, TAGS };
 static const char *const tag_names[TAGS] = {[RED] = "\"red\"", [BLUE] = "\"blue\""};
@@ -76,6 +84,7 @@ static const struct {
     {"[\"blue\"]", 1 << BLUE},
     {"[]", 1 << UNTAGGED},
     {NULL, 1 << UNTAGGED},
+    {"[\"blue\"," TEN_TIMES(TEN_TIMES(TEN_TIMES("0,"))) "\"red\"]", 1 << RED | 1 << BLUE},
 };
 
 enum { AT_LEAST, ABOVE, AT_MOST, BELOW, STARTS_WITH };
@@ -121,8 +130,11 @@ static unsigned draw_rank(struct prng *prng)
 unsigned document_draw(struct prng *prng, bool steady)
 {
     const unsigned status = steady ? OPEN : draw_status(prng), rank = draw_rank(prng);
+    /* The last list is costly, so it is rare. */
+    const unsigned tag_list =
+        prng_chance(prng, 40000) ? TAG_LISTS - 1 : (unsigned)prng_below(prng, TAG_LISTS - 1);
 
-    return status + STATUSES * (rank + RANKS * (unsigned)prng_below(prng, TAG_LISTS));
+    return status + STATUSES * (rank + RANKS * tag_list);
 }
 
 unsigned document_of(bool is_open, unsigned rank)
@@ -157,10 +169,17 @@ void document_finish(unsigned document, struct buffer *json)
     append(json, "}");
 }
 
-unsigned document_place(unsigned document)
+unsigned document_place(unsigned document, const struct inquiry *inquiry)
 {
-    assert(rank_of(document)->place < DOCUMENT_PLACES);
-    return rank_of(document)->place;
+    const struct scalar *rank = rank_of(document);
+    unsigned place = ranks[FIRST_LONG_RANK].place;
+
+    assert(rank->place < DOCUMENT_PLACES);
+    if (inquiry->ordered || rank < ranks + FIRST_LONG_RANK)
+        return rank->place;
+    for (const struct scalar *other = ranks + FIRST_LONG_RANK; other < ranks + RANKS; other++)
+        place += digest64(bytes_of_string(other->text)) < digest64(bytes_of_string(rank->text));
+    return place;
 }
 
 /* --- inquiries --- */
@@ -171,7 +190,7 @@ static unsigned draw_rank_of_type(struct prng *prng, enum scalar_type type)
 
     do
         rank = draw_rank(prng);
-    while (ranks[rank].type != type);
+    while (ranks[rank].type != type || rank >= FIRST_LONG_RANK);
     return rank;
 }
 
@@ -221,6 +240,12 @@ struct inquiry inquiry_for_index(unsigned index)
 {
     return (struct inquiry){
         .status = index & 1 ? OPEN : 0, .tag = index & 2 ? RED : 0, .ordered = true};
+}
+
+struct inquiry inquiry_for_numbers(struct inquiry inquiry)
+{
+    inquiry.bounds[AT_LEAST] = 1;
+    return inquiry;
 }
 
 unsigned inquiry_index(const struct inquiry *inquiry)
@@ -282,14 +307,24 @@ static bool is_within(const struct scalar *rank, unsigned bound, const struct sc
     return (rank->place > limit->place) == (bound == AT_LEAST || bound == ABOVE);
 }
 
-bool inquiry_matches(const struct inquiry *inquiry, unsigned document)
+static bool is_within_bounds(const struct inquiry *inquiry, const struct scalar *rank)
 {
     for (unsigned bound = 0; bound < INQUIRY_BOUNDS; bound++) {
-        if (inquiry->bounds[bound] &&
-            !is_within(rank_of(document), bound, &ranks[inquiry->bounds[bound]]))
+        if (inquiry->bounds[bound] && !is_within(rank, bound, &ranks[inquiry->bounds[bound]]))
             return false;
     }
-    return (!inquiry->status || statuses[inquiry->status].place == status_of(document)->place) &&
+    return true;
+}
+
+bool inquiry_sorts_long_strings(const struct inquiry *inquiry)
+{
+    return inquiry->ordered && is_within_bounds(inquiry, &ranks[FIRST_LONG_RANK]);
+}
+
+bool inquiry_matches(const struct inquiry *inquiry, unsigned document)
+{
+    return is_within_bounds(inquiry, rank_of(document)) &&
+           (!inquiry->status || statuses[inquiry->status].place == status_of(document)->place) &&
            (!inquiry->rank || ranks[inquiry->rank].place == rank_of(document)->place) &&
            (!inquiry->tag || tag_lists[tag_list_of(document)].tags >> inquiry->tag & 1);
 }

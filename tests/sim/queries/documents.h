@@ -33,8 +33,9 @@ unsigned document_draw(struct prng *prng, bool steady);
 unsigned document_of(bool is_open, unsigned rank);
 /* Appends the members and the closing brace to an object that has a member already. */
 void document_finish(unsigned document, struct buffer *json);
-/* Documents with a lower place come first in the results. */
-unsigned document_place(unsigned document);
+/* Documents with a lower place come first in the results. Without `order_by`, long strings come in
+ * the order of their digests. */
+unsigned document_place(unsigned document, const struct inquiry *inquiry);
 
 struct inquiry inquiry_draw(struct prng *prng);
 struct inquiry inquiry_for_open(void);                 /* by rank */
@@ -42,3 +43,7 @@ struct inquiry inquiry_for_index(unsigned index);      /* with many results */
 unsigned inquiry_index(const struct inquiry *inquiry); /* the one that fits */
 void inquiry_write(const struct inquiry *inquiry, struct buffer *json);
 bool inquiry_matches(const struct inquiry *inquiry, unsigned document);
+/* Whether its range has the strings that an index cannot sort, so that a page may be refused. */
+bool inquiry_sorts_long_strings(const struct inquiry *inquiry);
+/* The same inquiry, but only for the ranks that are numbers from 0 on. */
+struct inquiry inquiry_for_numbers(struct inquiry inquiry);

@@ -223,7 +223,8 @@ static void take_values(struct sim_cluster *cluster, struct walk *walk, struct w
         }
         shown[read.shown_count] = value;
         if (inquiry_matches(&walk->inquiry, checker->ledger.values[value].document))
-            entry->places |= UINT32_C(1) << document_place(checker->ledger.values[value].document);
+            entry->places |= UINT32_C(1) << document_place(checker->ledger.values[value].document,
+                                                           &walk->inquiry);
     }
     if (!checker_shown(checker, &read))
         return;
@@ -251,7 +252,8 @@ static void take_state(struct sim_cluster *cluster, struct walk *walk, struct wa
         return;
     }
     if (history_value_matches(answer.value, &walk->inquiry))
-        entry->places = UINT32_C(1) << document_place(history_document(answer.value));
+        entry->places = UINT32_C(1)
+                        << document_place(history_document(answer.value), &walk->inquiry);
     register_checker_answered(cluster, number, walk->pages[entry->page].history_ops[number],
                               &answer);
 }

@@ -146,10 +146,10 @@ static void check_key(struct sim_cluster *cluster, const struct walk *walk, unsi
         if (!stays(checker, put))
             continue;
         cluster->queries.counts.stayed++;
-        due[position_of(walk, document_place(document), key)] = true;
+        due[position_of(walk, document_place(document, &walk->inquiry), key)] = true;
         if (!is_in_order(walk, due))
             walk_broken(cluster, walk, (int)key, "value %u stays, but does not come in place %u",
-                        put->value, document_place(document));
+                        put->value, document_place(document, &walk->inquiry));
     }
     if (!latest || !is_one_round(walk) || !goes_on_matching(ledger, walk, latest))
         return;

@@ -442,17 +442,35 @@ static void test_a_start_without_a_checkpoint_leaves_the_build_to_the_background
     world_fini();
 }
 
-static bool loads(struct bytes entry)
+static bool loads_into(unsigned set, struct bytes entry)
 {
     CLEANUP(buffer_fini) struct buffer object = {0};
 
     buffer_append_u8(&object, true);
-    sorted_name_encode(world.at[BY_CITY].name, &object);
+    sorted_name_encode(world.at[set].name, &object);
     buffer_append_u8(&object, 0);
     buffer_append_u8(&object, (uint8_t)(2 * entry.size));
     buffer_append(&object, entry.data, entry.size);
     store_sorted_reset(world.rig.store, true);
     return store_sorted_load(world.rig.store, buffer_bytes(&object));
+}
+
+static bool loads(struct bytes entry)
+{
+    return loads_into(BY_CITY, entry);
+}
+
+static void test_an_index_whose_long_arrays_lack_their_other_fields_is_built_again(void **state)
+{
+    (void)state;
+    world_init(1);
+    assert_true(loads_into(BY_TAG, bytes_of("\xF1\0k", 3))); /* as 0.15 has saved it */
+    assert_false(world.at[BY_TAG].whole);
+    assert_true(loads_into(BY_TAG, bytes_of("\xF1\5ab\0\0k", 7)));
+    assert_true(world.at[BY_TAG].whole);
+    assert_true(loads(bytes_of("\xF1\0k", 3))); /* an index of one field has no others */
+    assert_true(world.at[BY_CITY].whole);
+    world_fini();
 }
 
 static void test_a_malformed_entry_is_refused(void **state)
@@ -555,6 +573,7 @@ int main(void)
         cmocka_unit_test(test_a_damage_marker_in_the_log_keeps_its_buckets_indexes_from_loading),
         cmocka_unit_test(test_a_record_that_can_be_read_again_has_its_terms),
         cmocka_unit_test(test_a_start_without_a_checkpoint_leaves_the_build_to_the_background),
+        cmocka_unit_test(test_an_index_whose_long_arrays_lack_their_other_fields_is_built_again),
         cmocka_unit_test(test_a_malformed_entry_is_refused),
         cmocka_unit_test(test_terms_that_were_found_by_other_rules_are_not_loaded),
         cmocka_unit_test(test_an_entry_is_small_and_a_start_reads_no_record_for_it),
