@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Shoal from source: the two programs, the libraries they need, and a shell and openssl for the script
-# that makes key, tokens and certificates. 16 MB, of which OpenSSL is half. It is linked
+# that makes key, tokens and certificates. 24 MB, of which OpenSSL and iconv take a third each. It is linked
 # dynamically, so that the programs share one copy. deploy/compose.yaml shows how it is run.
 # Its services need `sleep`, `nc` and `getent`, and `rm` is there to remove the files of a stopped node.
 #
@@ -44,11 +44,13 @@ COPY deploy/portable-shoald /scripts/
 # packages that it comes from, with their versions and sources. Their copyright files refer to the texts
 # in common-licenses. OpenSSL looks for the certificate authorities in
 # /usr/lib/ssl, and programs in Go, such as an added rclone, in /etc/ssl/certs.
+# ldd does not list the modules in gconv, which iconv loads when the tool converts a file to UTF-8.
 RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /usr/bin/getent \
         /bin/dash /bin/nc /bin/rm /bin/sleep"; \
     libraries=$(ldd $programs | grep -o '/[^ ]*\.so[^ ]*' | sort -u) && \
     mkdir -p /image/etc /image/usr/share/doc/shoal && \
     cp --parents --dereference $programs $libraries /image && \
+    cp --parents --recursive /usr/lib/*-linux-gnu/gconv /image && \
     chmod -R 755 /scripts && cp -R /scripts/. /image && \
     ln -s dash /image/bin/sh && \
     install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/usr/lib/ssl/cert.pem && \

@@ -57,7 +57,7 @@ BEGIN {
     libraries["^llhttp[.]h$"] = "proto/gateway"
     libraries["^(lua|lualib|lauxlib)[.]h$"] = "proto/gateway"
     libraries["^ini[.]h$"] = "node/io"
-    libraries["^csv[.]h$"] = "proto/tool"
+    libraries["^(csv|iconv)[.]h$"] = "proto/tool"
     libraries["^(msgpack|sodium|jansson)([.]h|/)"] = "proto"
     libraries["^(zstd|zdict)[.]h$"] = "node/store or proto/tool"
     libraries["^openssl/"] = "proto"

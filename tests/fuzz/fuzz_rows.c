@@ -33,6 +33,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     arguments.header = data[0] / 16 % 2;
     arguments.as_json = data[0] / 32 % 2;
     arguments.number_count = data[0] / 64 % 2;
+    arguments.encoding = data[0] / 128 ? "bytes" : NULL;
     file = fmemopen((void *)(data + 1), size - 1, "r");
     rows_init(&rows, file, &arguments);
     for (; (row = rows_next(&rows)); line = row->line) {

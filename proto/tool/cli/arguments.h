@@ -74,7 +74,7 @@ struct arguments {
     const char *holder;
     char *const *program; /* For `lock`: the program to run and its arguments, ending with NULL. */
 
-    const char *format, *delimiter, *key; /* for `load`; NULL if not given */
+    const char *format, *encoding, *delimiter, *key; /* for `load`; NULL if not given */
     bool header, as_json;
     const char **numbers; /* the columns that --number names */
     unsigned number_count;

@@ -193,10 +193,11 @@ COMMAND(FOLLOW, tool_follow, ROUTES, "follow", "BUCKET", 1, 1,
     "--json in `version`. One that expires comes as 'deleted'.\n")
 COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "consistency n r w pr pw dw no-sloppy lww overwrite sibling ttl-ms after-us delimiter format key header "
-    "as-json number retry-seconds connections depth", "stores each row of a file",
+    "encoding as-json number retry-seconds connections depth", "stores each row of a file",
     "load people people.csv --key email",
     "The value is the whole row; the key is its first column, or --key. If rows have\n"
-    "the same key, the last one wins. FILE is UTF-8 or UTF-16; '-' is standard input.\n"
+    "the same key, the last one wins. FILE may be '-' for standard input. Its encoding\n"
+    "comes from its byte order mark or --encoding, and the text is stored as UTF-8.\n"
     "The format comes from --format, or else from the file's extension:\n"
     "  csv, tsv   fields may be quoted; the delimiter of csv is detected\n"
     "  jsonl      JSON objects, one on each line or in an array. The key is the member\n"

@@ -163,6 +163,8 @@ const struct flag help_flags[] = {
     {"delimiter", FLAG_TEXT, ARGUMENT(delimiter), 0, 0, 0, "C",
      "the character between fields; '\\t' is a tab"},
     {"format", FLAG_TEXT, ARGUMENT(format), 0, 0, 0, "FORMAT", "csv, tsv, jsonl, lines or keys"},
+    {"encoding", FLAG_TEXT, ARGUMENT(encoding), 0, 0, 0, "NAME",
+     "such as WINDOWS-1252 (UTF-8); 'bytes' converts nothing"},
     {"key", FLAG_DATA, ARGUMENT(key), 0, 0, 0, "COLUMN",
      "a number from 1, a name in the header, or a JSON member"},
     {"header", FLAG_ON, ARGUMENT(header), 0, 0, 0, NULL,

@@ -3,13 +3,9 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <inttypes.h>
 
-enum {
-    READ_SIZE = 1 << 16,
-    SURROGATE_HIGH = 0xd800,
-    SURROGATE_LOW = 0xdc00,
-    SURROGATE_MASK = 0xfc00
-};
+enum { READ_SIZE = 1 << 16 };
 
 static bool drop_prefix(struct bytes *text, const char *prefix)
 {
@@ -59,82 +55,130 @@ bool line_is_fence(struct bytes line)
     return end == line.size;
 }
 
-/* Without a byte order mark, UTF-16 is recognised by two leading ASCII characters. */
-static void detect_encoding(struct lines *lines)
+/* Acts on the first bytes of the file. */
+static void read_signature(struct lines *lines)
 {
-    uint8_t head[4] = {' ', ' ', ' ', ' '};
+    static const char archive[] =
+        "the file is a workbook or an archive; unpack it, or save it as CSV";
+    static const struct {
+        char bytes[5];
+        size_t size;
+        const char *encoding, *error;
+    } signatures[] = {
+        {"\xef\xbb\xbf", 3, "UTF-8", NULL},
+        {"\xff\xfe\0\0", 4, "UTF-32LE", NULL},
+        {"\0\0\xfe\xff", 4, "UTF-32BE", NULL},
+        {"\xff\xfe", 2, "UTF-16LE", NULL},
+        {"\xfe\xff", 2, "UTF-16BE", NULL},
+        {"PK\3\4", 4, NULL, archive},
+        {"\xd0\xcf\x11\xe0", 4, NULL, archive},
+        {"\x1f\x8b\x08", 3, NULL, "the file is compressed; unpack it with gunzip"},
+    };
 
-    memcpy(head, lines->raw.data, MIN(lines->raw.size, sizeof(head)));
-    lines->encoding = LINES_BYTES;
-    if (memcmp(head, "\xff\xfe\0\0", 4) == 0 || memcmp(head, "\0\0\xfe\xff", 4) == 0)
-        lines->error = "the file is UTF-32; save it as UTF-8";
-    else if (memcmp(head, "PK\3\4", 4) == 0 || memcmp(head, "\xd0\xcf\x11\xe0", 4) == 0)
-        lines->error = "the file is a workbook or an archive; unpack it, or save it as CSV";
-    else if (memcmp(head, "\x1f\x8b\x08", 3) == 0)
-        lines->error = "the file is compressed; unpack it with gunzip";
-    else if (memcmp(head, "\xff\xfe", 2) == 0 || (head[0] && !head[1] && head[2] && !head[3]))
-        lines->encoding = LINES_UTF16_LE;
-    else if (memcmp(head, "\xfe\xff", 2) == 0 || (!head[0] && head[1] && !head[2] && head[3]))
-        lines->encoding = LINES_UTF16_BE;
-}
-
-static void append_utf8(struct buffer *text, uint32_t code)
-{
-    static const uint8_t first[] = {0, 0xc0, 0xe0, 0xf0};
-    unsigned more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-
-    buffer_append_u8(text, (uint8_t)(first[more] | code >> 6 * more));
-    while (more-- > 0)
-        buffer_append_u8(text, (uint8_t)(0x80 | (code >> 6 * more & 0x3f)));
-}
-
-static uint32_t read_unit(const struct lines *lines, struct reader *reader)
-{
-    const uint16_t unit = reader_u16(reader);
-
-    return lines->encoding == LINES_UTF16_BE ? __builtin_bswap16(unit) : unit;
-}
-
-/* This does not use iconv, which loads UTF-16 from a module that the container image lacks. */
-static void convert_utf16(struct lines *lines)
-{
-    struct reader reader = {.rest = buffer_bytes(&lines->raw)};
-
-    while (!reader.failed && reader.rest.size >= (lines->ended ? 1 : 4)) {
-        uint32_t code = read_unit(lines, &reader);
-
-        reader.failed |= (code & SURROGATE_MASK) == SURROGATE_LOW;
-        if ((code & SURROGATE_MASK) == SURROGATE_HIGH) {
-            const uint32_t low = read_unit(lines, &reader);
-
-            reader.failed |= (low & SURROGATE_MASK) != SURROGATE_LOW;
-            code = 0x10000 + ((code - SURROGATE_HIGH) << 10) + (low - SURROGATE_LOW);
+    for (unsigned i = 0; i < ARRAY_SIZE(signatures); i++) {
+        if (lines->raw.size >= signatures[i].size &&
+            memcmp(lines->raw.data, signatures[i].bytes, signatures[i].size) == 0) {
+            lines->encoding = signatures[i].encoding;
+            lines->error = signatures[i].error;
+            return;
         }
-        append_utf8(&lines->text, code);
     }
-    if (reader.failed)
-        lines->error = "the file is truncated or invalid UTF-16";
-    buffer_consume(&lines->raw, lines->raw.size - reader.rest.size);
+}
+
+static void open_converter(struct lines *lines)
+{
+    iconv_t converter = iconv_open("UTF-8", lines->encoding);
+
+    if ((intptr_t)converter != -1) {
+        lines->converter = converter;
+        return;
+    }
+    (void)snprintf(lines->error_text, sizeof(lines->error_text),
+                   "this system cannot convert from '%.40s'; iconv --list names its encodings",
+                   lines->encoding);
+    lines->error = lines->error_text;
+}
+
+/* Appends the text of `input`, and leaves there what cannot be converted. An `input` of NULL gives
+ * the last character, which some encodings hold back. Returns 0, or iconv's error. */
+static int append_converted(struct lines *lines, char **input, size_t *input_size)
+{
+    int error;
+
+    do {
+        size_t room = READ_SIZE;
+        char *output;
+
+        buffer_reserve(&lines->text, room);
+        output = (char *)lines->text.data + lines->text.size;
+        error = iconv(lines->converter, input, input_size, &output, &room) == SIZE_MAX ? errno : 0;
+        lines->text.size += READ_SIZE - room;
+    } while (error == E2BIG);
+    return error;
+}
+
+static void refuse_undecodable(struct lines *lines)
+{
+    const char end = lines->line_end ? lines->line_end : '\n';
+    uint64_t line = lines->number + 1;
+
+    for (size_t i = lines->at; i < lines->text.size; i++)
+        line += lines->text.data[i] == (uint8_t)end;
+    (void)snprintf(lines->error_text, sizeof(lines->error_text),
+                   "line %" PRIu64 ": the file is truncated or invalid %.40s", line,
+                   lines->encoding);
+    lines->error = lines->error_text;
+    lines->undecodable = true;
+}
+
+static void convert(struct lines *lines)
+{
+    char *input = (char *)lines->raw.data;
+    size_t left = lines->raw.size;
+    int error = append_converted(lines, &input, &left);
+
+    buffer_consume(&lines->raw, lines->raw.size - left);
+    if (error == 0 && lines->ended)
+        error = append_converted(lines, NULL, NULL);
+    /* EINVAL means that the rest of a character has not been read yet. */
+    if (error != 0 && (error != EINVAL || lines->ended))
+        refuse_undecodable(lines);
 }
 
 static void fill(struct lines *lines)
 {
+    const bool first = lines->read == 0;
+    size_t size;
+
     buffer_consume(&lines->text, lines->at);
     lines->at = 0;
     buffer_reserve(&lines->text, READ_SIZE);
     buffer_reserve(&lines->raw, READ_SIZE);
-    lines->raw.size += fread(lines->raw.data + lines->raw.size, 1, READ_SIZE, lines->file);
+    size = fread(lines->raw.data + lines->raw.size, 1, READ_SIZE, lines->file);
+    lines->raw.size += size;
+    lines->read += size;
     lines->ended = feof(lines->file) != 0;
-    if (ferror(lines->file))
+    if (ferror(lines->file)) {
         lines->error = strerror(errno);
-    if (lines->encoding == LINES_UNREAD)
-        detect_encoding(lines);
-    if (lines->encoding == LINES_BYTES) {
+        return;
+    }
+    if (first)
+        read_signature(lines);
+    if (first && lines->encoding)
+        open_converter(lines);
+    if (lines->converter) {
+        convert(lines);
+    } else {
         buffer_append(&lines->text, lines->raw.data, lines->raw.size);
         buffer_clear(&lines->raw);
-    } else {
-        convert_utf16(lines);
     }
+}
+
+static void consume(struct lines *lines, size_t size)
+{
+    lines->at += size;
+    if (lines->read > lines->consumed + (lines->text.size - lines->at))
+        lines->consumed = lines->read - (lines->text.size - lines->at);
 }
 
 struct bytes lines_peek(struct lines *lines, size_t size)
@@ -181,8 +225,7 @@ bool lines_next(struct lines *lines, struct bytes *ret_line)
     if (lines->error || size + found == 0)
         return false;
     *ret_line = bytes_of(lines->text.data + lines->at, size);
-    lines->at += size + found;
-    lines->consumed += (size + found) * (lines->encoding == LINES_BYTES ? 1 : 2);
+    consume(lines, size + found);
     lines->number++;
     /* Any line may have a byte order mark, because `cat` leaves one where each file began. */
     line_drop_marks(ret_line);
@@ -196,8 +239,7 @@ void lines_skip(struct lines *lines, size_t size)
     assert(size <= lines->text.size - lines->at);
     for (size_t i = 0; i < size; i++)
         lines->number += lines->text.data[lines->at + i] == '\n';
-    lines->at += size;
-    lines->consumed += size * (lines->encoding == LINES_BYTES ? 1 : 2);
+    consume(lines, size);
 }
 
 bool lines_ready(const struct lines *lines)
@@ -219,6 +261,9 @@ uint64_t lines_file_size(FILE *file)
 
 void lines_fini(struct lines *lines)
 {
+    if (lines->converter)
+        (void)iconv_close(lines->converter);
+    lines->converter = NULL;
     buffer_fini(&lines->raw);
     buffer_fini(&lines->text);
 }

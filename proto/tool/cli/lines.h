@@ -1,32 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The lines of a text file as editors and spreadsheets save it. UTF-16 is converted to UTF-8; other
- * bytes pass unchanged. Byte order marks are dropped. Lines end in LF or CRLF, or in CR if the file
- * has no LF. */
+ * The lines of a text file as editors and spreadsheets save it. The file is converted to UTF-8 from
+ * the encoding that its byte order mark or the caller names; without either, its bytes pass
+ * unchanged. Byte order marks are dropped. Lines end in LF or CRLF, or in CR if the file has no LF.
+ */
 #pragma once
 
 #include "proto/base/bytes.h"
 
+#include <iconv.h>
 #include <stdio.h>
 
 enum { LINE_SIZE_MAX = 9 << 20, LONG_LINE_SIZE_MAX = 100 << 20 };
 
-enum lines_encoding { LINES_UNREAD, LINES_BYTES, LINES_UTF16_LE, LINES_UTF16_BE };
-
-/* The caller sets `file` and `long_lines`, and zeroes the rest. */
+/* The caller sets `file`, `long_lines` and `encoding`, and zeroes the rest. */
 struct lines {
     FILE *file;
     bool long_lines; /* Allows lines of up to LONG_LINE_SIZE_MAX bytes instead of LINE_SIZE_MAX. */
-    enum lines_encoding encoding;
-    struct buffer raw;  /* bytes that were read, but not yet converted */
-    struct buffer text; /* the converted text */
-    size_t at;          /* where the next line starts in `text` */
-    uint64_t number;    /* the number of the last line returned, counting from 1 */
-    /* The bytes of the file up to the end of that line. For UTF-16 this is an estimate. */
+    const char *encoding; /* a name for iconv, or NULL. A byte order mark replaces it. */
+    iconv_t converter;    /* NULL if the bytes pass unchanged */
+    uint64_t read;        /* counts the bytes that were read from the file */
+    struct buffer raw;    /* bytes that were read, but not yet converted */
+    struct buffer text;   /* the converted text */
+    size_t at;            /* where the next line starts in `text` */
+    uint64_t number;      /* the number of the last line returned, counting from 1 */
+    /* The bytes of the file up to the end of that line. If it is converted, this is an estimate. */
     uint64_t consumed;
     char line_end;
     bool ended;
+    bool undecodable;  /* the error is that the file does not have its encoding */
     const char *error; /* why reading stopped early */
+    char error_text[128];
 };
 
 /* Reads the next line, without its line end. The line is valid until the next call. Returns false

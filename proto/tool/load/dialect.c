@@ -302,22 +302,36 @@ static bool begins_with(struct bytes text, const char *prefix)
     return text.size >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
 }
 
-/* Returns why the file cannot be loaded as text, or NULL. An append-only file of Redis may have no
- * binary bytes, so it is recognised by its first command, SELECT, or by the
- * timestamp that aof-timestamp-enabled puts before that. */
-static const char *check_text(struct bytes sample)
+/* An append-only file of Redis may have no binary bytes, so it is recognised by its first command,
+ * SELECT, or by the timestamp that aof-timestamp-enabled puts before that. */
+static bool is_from_redis(struct bytes sample, bool binary)
 {
-    const bool binary = contains(sample, '\0');
     const uint8_t *end =
         begins_with(sample, "#TS:") ? memchr(sample.data, '\n', sample.size) : NULL;
     const size_t start = end ? (size_t)(end + 1 - sample.data) : 0;
 
-    if (begins_with(end ? bytes_of(end + 1, sample.size - start) : sample, "*2\r\n$6\r\nSELECT") ||
-        (binary && (begins_with(sample, "REDIS") || begins_with(sample, "VALKEY"))))
-        return "this file is from Redis; the manual's use/moving-in.md says how to bring its keys";
-    return binary ? "the file has NUL bytes, so it is not text; if its rows really contain them, "
-                    "name its --format"
-                  : NULL;
+    return begins_with(end ? bytes_of(end + 1, sample.size - start) : sample,
+                       "*2\r\n$6\r\nSELECT") ||
+           (binary && (begins_with(sample, "REDIS0") || begins_with(sample, "VALKEY0")));
+}
+
+/* Returns why the file cannot be loaded as text, or NULL. UTF-16 without a byte order mark can pass
+ * for UTF-8, but for its NUL bytes. */
+static const char *check_text(const struct arguments *arguments, struct lines *lines)
+{
+    const struct bytes sample = dialect_sample(lines);
+    const bool has_nul = contains(sample, '\0');
+
+    if (!arguments->format && is_from_redis(sample, has_nul || lines->undecodable)) {
+        lines->undecodable = false; /* No encoding would help. */
+        lines->error =
+            "this file is from Redis; the manual's use/moving-in.md says how to bring its keys";
+        return lines->error;
+    }
+    return has_nul && !arguments->encoding
+               ? "the file has NUL bytes, so it is not plain text; name its encoding, as in "
+                 "--encoding UTF-16LE, or give --encoding UTF-8 if its rows really contain them"
+               : NULL;
 }
 
 /* Returns the delimiter that divides most rows. Returns 0 if none does, or if most rows have ';'.
@@ -452,8 +466,8 @@ bool dialect_choose(const struct arguments *arguments, struct lines *lines,
     error = read_flags(arguments, &dialect);
     if (!error)
         error = read_json_flags(arguments, &dialect);
-    if (!error && !arguments->format)
-        error = check_text(dialect_sample(lines));
+    if (!error)
+        error = check_text(arguments, lines);
     if (error) {
         (void)snprintf(ret_error, DIALECT_ERROR_SIZE, "%s", error);
         return false;

@@ -15,9 +15,7 @@
 enum { HEADER_SIZE_MAX = 256 << 10 };
 enum { ADVISED_MAX = 8 };
 
-#define NOT_UNICODE                                                                                \
-    "the file is neither UTF-8 nor UTF-16, which --as-json needs; save it as UTF-8, or convert "   \
-    "it, as with iconv -f WINDOWS-1252 -t UTF-8"
+#define NOT_UNICODE "--as-json needs text, but this is not UTF-8; name the file's --encoding"
 
 struct column {
     char *name;     /* NULL if the header's cell is empty */

@@ -343,10 +343,13 @@ static void print_warning(const struct warning *warning, const char *text)
 
 static void print_file_error(const struct tool *tool, const struct rows *rows)
 {
-    const bool too_long = rows->lines.text.size > LINE_SIZE_MAX;
+    const char *advice = "";
 
-    tool_complain("%s: %s%s", tool->arguments.positional[1], rows_error(rows),
-                  too_long ? "; " VALUE_LIMIT_TEXT : "");
+    if (rows->lines.undecodable)
+        advice = "; if it has another encoding, name that, as in --encoding WINDOWS-1252";
+    else if (rows->lines.text.size > LINE_SIZE_MAX)
+        advice = "; " VALUE_LIMIT_TEXT;
+    tool_complain("%s: %s%s", tool->arguments.positional[1], rows_error(rows), advice);
 }
 
 /* GeoJSON and the answers of many services have their rows inside one object. */

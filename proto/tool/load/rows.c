@@ -316,10 +316,9 @@ static bool read_row(struct rows *rows)
 static struct rows look_ahead(struct rows *rows)
 {
     const struct bytes sample = dialect_sample(&rows->lines);
-    struct rows ahead = {
-        .lines = {.encoding = LINES_BYTES, .number = rows->lines.number, .ended = true},
-        .dialect = rows->dialect,
-        .in_header = rows->in_header};
+    struct rows ahead = {.lines = {.number = rows->lines.number, .ended = true},
+                         .dialect = rows->dialect,
+                         .in_header = rows->in_header};
 
     buffer_append(&ahead.lines.text, sample.data, sample.size);
     return ahead;
@@ -410,11 +409,20 @@ static bool make_document(struct rows *rows)
     return result != DOCUMENT_FAULTY_FILE;
 }
 
+/* Returns NULL if the bytes are to be stored as they are. */
+static const char *encoding_of(const struct arguments *arguments)
+{
+    if (!arguments->encoding)
+        return "UTF-8";
+    return strcasecmp(arguments->encoding, "bytes") == 0 ? NULL : arguments->encoding;
+}
+
 void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments)
 {
     const struct row *header = &rows->row;
 
-    *rows = (struct rows){.lines = {.file = file}, .in_header = true};
+    *rows = (struct rows){.lines = {.file = file, .encoding = encoding_of(arguments)},
+                          .in_header = true};
     if (!dialect_choose(arguments, &rows->lines, &rows->dialect, rows->error))
         return;
     if (rows->dialect.format != FORMAT_JSONL)

@@ -11,7 +11,7 @@ from harness.cluster import shoal, shoald, wait_whole
 def saved_variants(text):
     windows = text.replace('\n', '\r\n')
     return (text.rstrip('\n').encode(), windows.encode('utf-8-sig'), windows.encode('utf-16'),
-            ('\ufeff' + text).encode('utf-16-be'), text.encode('utf-16-le'),
+            ('\ufeff' + text).encode('utf-16-be'), text.encode('utf-32'),
             text.replace('\n', '\r').encode())
 
 
@@ -85,6 +85,30 @@ def test_encodings_and_line_ends_make_no_difference(cluster):
             assert load.get(key) == [row], (key, content[:20])
 
 
+def test_a_named_encoding_is_converted_unless_the_file_has_a_byte_order_mark(cluster):
+    load = Loader(cluster)
+    # The long values divide a character between two reads, and grow to several times their size.
+    # iconv holds back the last letter of CP1255, because an accent might follow.
+    for encoding, key, value in (('cp1252', 'Müller', '€' * 70000), ('shift_jis', '東京', '表' * 40000),
+                                 ('utf-16be', 'ä', '😀' * 20000), ('cp1255', 'a', 'שלום')):
+        for saved in encoding, 'utf-8-sig', 'utf-16':
+            load('a.csv', f'{key},{value}'.encode(saved), '--encoding', encoding)
+            assert load.get(key) == [f'{key},{value}'], (encoding, saved)
+    assert "cannot convert from 'runes'" in load('a.csv', 'a,1\n', '--encoding', 'runes', code=2).stderr
+
+
+def test_a_file_that_is_not_utf_8_needs_its_encoding(cluster):
+    load = Loader(cluster)
+    for name, row in ('a.csv', '{},{}\n'), ('a', '{};{}\r\n'), ('a.jsonl', '{{"id": {}, "town": "{}"}}\n'):
+        for count in 0, 20000:
+            text = ''.join(row.format(i, 'Oslo') for i in range(count)) + row.format(count, 'Köln')
+            said = load(name, text.encode('cp1252'), code=2).stderr
+            assert f'line {count + 1}: the file is truncated or invalid UTF-8' in said, said
+            assert '--encoding WINDOWS-1252' in said and not load.keys(), said
+    load('a', b'k;\xf6\0\n', '--encoding', 'bytes')
+    assert load.node.call('get', str(load.bucket), 'k')['values'] == [b'k;\xf6\0']
+
+
 def test_the_key_is_found_and_reported_in_every_format(cluster):
     load = Loader(cluster)
     for name, head, row, flags, key, report in (
@@ -104,7 +128,7 @@ def test_the_key_is_found_and_reported_in_every_format(cluster):
         done = load(name, f'{head}{row}\r\n', *flags.split())
         assert done.stdout.startswith('1 stored') and report in done.stderr, done
         assert load.get(key) == [row], row
-    done = load('a.csv', 'Müller;1\n'.encode('cp1252'), '--json')
+    done = load('a.csv', 'Müller;1\n'.encode('cp1252'), '--json', '--encoding', 'bytes')
     assert 'not printable UTF-8' in done.stderr and json.loads(done.stdout)['key'] == 1, done
 
 
@@ -192,8 +216,9 @@ def test_each_advice_in_words_leads_to_the_right_keys(cluster):
             ('a.csv', 'a,1\rb,2\n', '', 'convert the line ends', table, ''),
             ('a.csv', 'a,"1\nb,2\n', '', 'correct it', 'a,"1"\nb,2\n', ''),
             ('a.csv', gzip.compress(table.encode()), '', 'unpack it', table, ''),
-            ('a.csv', table.encode('utf-32'), '', 'save it as UTF-8', table, ''),
-            ('a.csv', 'a,1\nb,2\0\n', '', 'name its --format', 'a,1\nb,2\0\n', '--format csv'),
+            ('a.csv', table.encode('utf-16-le'), '--format csv', 'as in --encoding UTF-16LE',
+             table.encode('utf-16-le'), '--encoding UTF-16LE'),
+            ('a.csv', 'a,1\nb,2\0\n', '', 'give --encoding UTF-8', 'a,1\nb,2\0\n', '--encoding UTF-8'),
             ('a.csv', 'id\n"a\nb\n', '--key id', 'use --format keys --header without --key', 'id\na\nb\n',
              '--format keys --header'),
             ('a', 'a\n{"x"}\nb\n', '', '--format keys if each', 'a\nb\n', '--format keys'),
@@ -346,7 +371,7 @@ def test_load_refuses_what_it_would_store_wrongly(cluster):
                            (b'SQLite format 3\x00a;b\n', 'NUL'), ('a;b\0\n'.encode('utf-16'), 'NUL')]:
         assert cause in load('a', content, code=2).stderr
     assert not load.node.call('list', None)['entries']
-    load('a', 'REDIS;a\0b\n', '--format', 'lines')
+    load('a', 'REDIS;a\0b\n', '--encoding', 'UTF-8')
     assert load.get('REDIS') == ['REDIS;a\0b']
 
 

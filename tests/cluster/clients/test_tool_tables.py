@@ -72,7 +72,7 @@ def test_every_way_to_save_a_table_gives_the_same_objects(tables):
     forms = [(delimiter, quoting, 'utf-8', '\n', name) for delimiter in ',;\t|'
              for quoting, name in [(csv.QUOTE_MINIMAL, 'a.csv'), (csv.QUOTE_ALL, 'a.txt')]]
     forms += [('\t', csv.QUOTE_MINIMAL, encoding, '\r\n', 'a.tsv')
-              for encoding in ('utf-8-sig', 'utf-16', 'utf-16-le', 'utf-16-be')]
+              for encoding in ('utf-8-sig', 'utf-16', 'utf-32')]
     for delimiter, quoting, encoding, end, name in forms:
         text = io.StringIO()
         csv.writer(text, delimiter=delimiter, quoting=quoting, lineterminator='\n').writerows(rows)
@@ -139,9 +139,9 @@ def test_a_short_row_ends_in_nulls_with_a_warning(tables):
 
 def test_a_table_that_cannot_give_the_right_objects_is_refused_with_the_cause(tables):
     for content, flags, cause in [
-            ('id,city\na,Oslo\nb,Köln\n'.encode('cp1252'), '', 'line 3: the file is neither UTF-8 nor'),
-            ('id,größe\na,1\n'.encode('cp1252'), '', 'line 1: the file is neither UTF-8 nor'),
-            ('id,n\na,1\n'.encode('utf-32'), '', 'UTF-32'),
+            ('id,city\na,Oslo\nb,Köln\n'.encode('cp1252'), '', 'line 3: the file is truncated or invalid'),
+            ('id,city\na,Köln\n'.encode('cp1252'), '--encoding bytes', 'line 2: --as-json needs text'),
+            ('id,größe\na,1\n'.encode('cp1252'), '--encoding bytes', 'line 1: --as-json needs text'),
             ('id,n, n\na,1,2\n', '', "columns 2 and 3 are both named 'n'"),
             ('id,,n\na,,1\nb,x,2\n', '', "line 3: column 2 has 'x', but no name"),
             (f'id,{"n" * 2 ** 18}\na,1\n', '', 'longer than 256 KiB'),

@@ -39,7 +39,7 @@ pytestmark = [pytest.mark.compose, pytest.mark.timeout(3600)]
 
 VICTIMS = ['node2', 'node6']  # of different zones, so that every key keeps an owner
 USER = 7400
-IMAGE_BYTES_MAX = 16_700_000  # OpenSSL takes 6.4 MB, zstd 0.8, and the texts of the licences 0.3
+IMAGE_BYTES_MAX = 24_800_000  # iconv's modules take 8.1 MB, OpenSSL 6.4, zstd 0.8, and the licences 0.3
 UNOPTIMISED_BYTES = 500_000  # what SHOAL_BUILD_TYPE=plain may add
 
 
@@ -179,6 +179,17 @@ def test_the_image_is_small_and_runs_as_nobody_of_note(composed):
         for text in GPL-2 GPL-3 LGPL-2.1; do [ -s common-licenses/$text ]; done
         while read -r name rest; do [ -s doc/$name/copyright ]; echo $name $rest; done <doc/shoal/PARTS''')
     assert re.search(r'^libc6 \S+ glibc=2\.', parts.stdout, re.M), parts.stdout
+
+
+def test_the_tool_in_the_image_converts_files(composed, tmp_path):
+    """The tool stops at the missing column, and shows the header, so it needs no cluster."""
+    path = tmp_path / 'towns.csv'
+    for encoding, town in ('UTF-16', 'Köln'), ('CP1252', 'Köln'), ('EUC-JP', '東京'):
+        path.write_bytes(f'{town},1\n'.encode(encoding))
+        path.chmod(0o644)
+        done = run('docker', 'run', '--rm', '--network=none', f'--volume={path}:/towns.csv:ro', IMAGE,
+                   *f'shoal load b /towns.csv --key id --encoding {encoding}'.split(), check=False)
+        assert f"no column 'id': {town},1" in done.stdout, done
 
 
 def test_the_key_is_made_once_and_the_nodes_cannot_change_it(composed):

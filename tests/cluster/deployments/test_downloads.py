@@ -141,6 +141,20 @@ def test_the_portable_programs_run_with_only_their_own_libraries(programs):
     assert libraries and all(name.startswith(f'{programs}/') for name in libraries), libraries
 
 
+def test_the_portable_tool_converts_files_with_its_own_modules(programs, address, tmp_path):
+    for encoding, town in ('UTF-16', 'Köln'), ('CP1252', 'Zürich'), ('EUC-JP', '東京'):
+        (tmp_path / 'towns').write_bytes(f'{town};1\n'.encode(encoding))
+        loader = shell(tmp_path, f'LD_DEBUG=libs shoal load b towns --encoding {encoding} 2>&1',
+                       SHOAL_NODES=address)
+        module = re.search(f'calling init: (.*/{encoding}.so)', loader)[1]
+        assert module.startswith('/proc/self/fd/'), module
+        assert shell(tmp_path, f'shoal get b {town}', SHOAL_NODES=address).strip() == f'{town};1'
+    # The glibc of another program may be too old for those modules.
+    other = 'env LD_DEBUG=libs iconv -f CP1252 -t UTF-8 /dev/null'
+    loader = shell(tmp_path, f'shoal lock jobs one -- {other}', SHOAL_NODES=address)
+    assert re.search('calling init: (/usr)?/lib.*/CP1252.so', loader), loader
+
+
 def test_the_portable_programs_have_their_licences(programs):
     assert (programs / 'LICENSE').read_text() == LICENCE
     notices = list(programs.glob('usr/share/doc/*/copyright'))
