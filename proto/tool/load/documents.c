@@ -21,6 +21,7 @@ struct column {
     char *name;     /* NULL if the header's cell is empty */
     char *member;   /* the name as a JSON string */
     bool is_number; /* --number names it */
+    struct marks marks;
     /* What the cells of a column of strings have looked like so far. */
     bool has_numbers, has_text;
 };
@@ -201,10 +202,19 @@ void documents_fini(struct documents *documents)
 
 /* --- numbers --- */
 
-static void note_mark(struct documents *documents, const struct cell_number *number, uint64_t line)
+static void keep_first(uint64_t *first, uint64_t line)
 {
-    if (number->mark != MARK_NONE && !number->doubtful && !documents->sure_line[number->mark])
-        documents->sure_line[number->mark] = line;
+    if (!*first)
+        *first = line;
+}
+
+static void note_mark(struct documents *documents, struct column *column,
+                      const struct cell_number *number, uint64_t line)
+{
+    if (number->mark == MARK_NONE || number->doubtful)
+        return;
+    keep_first(&column->marks.sure_line[number->mark], line);
+    keep_first(&documents->marks.sure_line[number->mark], line);
 }
 
 static enum decimal_mark other_mark(enum decimal_mark mark)
@@ -212,53 +222,85 @@ static enum decimal_mark other_mark(enum decimal_mark mark)
     return mark == MARK_POINT ? MARK_COMMA : MARK_POINT;
 }
 
-/* Whether the mark in 1.234 or 1,234 is the decimal mark. The point is, unless the file has decimal
- * commas. The comma is only if the file has decimal commas, and no decimal points. */
-static bool is_decimal_mark(const struct documents *documents, enum decimal_mark mark)
+/* Returns a line that speaks against a decimal mark in 1.234 or 1,234, or 0. Other columns never
+ * decide what a number means. But their decimal commas cast doubt on 1.234, unless its own column
+ * has decimal points. */
+static uint64_t contrary_line(const struct documents *documents, const struct column *column,
+                              enum decimal_mark mark)
 {
-    return !documents->sure_line[other_mark(mark)] &&
-           (mark == MARK_POINT || documents->sure_line[MARK_COMMA]);
+    if (mark == MARK_POINT && !column->marks.sure_line[MARK_POINT])
+        return documents->marks.sure_line[MARK_COMMA];
+    return column->marks.sure_line[other_mark(mark)];
+}
+
+/* Whether the mark in 1.234 or 1,234 is the decimal mark. The comma needs proof in its column. */
+static bool is_decimal_mark(const struct documents *documents, const struct column *column,
+                            enum decimal_mark mark)
+{
+    return !contrary_line(documents, column, mark) &&
+           (mark == MARK_POINT || column->marks.sure_line[MARK_COMMA]);
+}
+
+/* Returns a line with a number that would have been refused if this sure mark had been known, or 0.
+ * Only the file's first decimal comma can say something new about the other columns. */
+static uint64_t misread_line(const struct documents *documents, const struct column *column,
+                             enum decimal_mark mark)
+{
+    const bool first_comma = mark == MARK_COMMA && !documents->marks.sure_line[MARK_COMMA];
+
+    for (size_t i = 0; first_comma && i < documents->named; i++) {
+        const struct marks *marks = &documents->columns[i].marks;
+
+        if (marks->doubtful_line[MARK_POINT] && !marks->sure_line[MARK_POINT])
+            return marks->doubtful_line[MARK_POINT];
+    }
+    return column->marks.doubtful_line[other_mark(mark)];
 }
 
 static void refuse_doubtful(struct documents *documents, const struct column *column,
-                            struct bytes cell, enum decimal_mark mark)
+                            struct bytes cell, const struct cell_number *number)
 {
+    const uint64_t contrary = contrary_line(documents, column, number->mark);
+    const struct excerpt whole = excerpt_of(number->whole), fraction = excerpt_of(number->fraction);
+    const char *sign = number->negative ? "-" : "";
     char evidence[sizeof(", as line 18446744073709551615 suggests")] = "";
 
-    if (documents->sure_line[other_mark(mark)]) {
-        (void)snprintf(evidence, sizeof(evidence), ", as line %" PRIu64 " suggests",
-                       documents->sure_line[other_mark(mark)]);
-    }
+    if (contrary)
+        (void)snprintf(evidence, sizeof(evidence), ", as line %" PRIu64 " suggests", contrary);
     (void)refuse(documents,
-                 "'%s' in the column '%s' has either a decimal %s, or a thousands separator%s; "
-                 "write all numbers with a decimal point, and without thousands separators",
-                 excerpt_of(cell).text, excerpt_of_name(column->name).text,
-                 mark == MARK_POINT ? "point" : "comma", evidence);
+                 "'%s' in the column '%s' is either %s%s.%s or %s%s%s%s; write all numbers with a "
+                 "decimal point, and without thousands separators",
+                 excerpt_of(cell).text, excerpt_of_name(column->name).text, sign, whole.text,
+                 fraction.text, sign, whole.text, fraction.text, evidence);
 }
 
-static enum document_result append_number(struct documents *documents, const struct column *column,
+static enum document_result append_number(struct documents *documents, struct column *column,
                                           struct bytes cell, uint64_t line, struct buffer *json)
 {
     const struct cell_number number = cell_number_read(cell);
     const char *fault = number.grouped ? "has thousands separators; save the file without them"
                                        : "is no plain number such as -1234.5; correct or empty it";
+    const uint64_t misread = number.mark != MARK_NONE && !number.doubtful
+                                 ? misread_line(documents, column, number.mark)
+                                 : 0;
 
-    note_mark(documents, &number, line);
-    if (number.mark != MARK_NONE && !number.doubtful &&
-        documents->doubtful_line[other_mark(number.mark)]) {
+    note_mark(documents, column, &number, line);
+    if (misread) {
         (void)refuse(documents,
                      "'%s' shows that the file mixes decimal commas and points, so numbers from "
                      "line %" PRIu64 " on may be misread by a factor of 1000; write all with a "
                      "decimal point and without thousands separators, and load the file again",
-                     excerpt_of(cell).text, documents->doubtful_line[other_mark(number.mark)]);
+                     excerpt_of(cell).text, misread);
         return DOCUMENT_FAULTY_FILE;
     }
-    if (number.doubtful && !is_decimal_mark(documents, number.mark)) {
-        refuse_doubtful(documents, column, cell, number.mark);
+    if (number.doubtful && !is_decimal_mark(documents, column, number.mark)) {
+        refuse_doubtful(documents, column, cell, &number);
         return DOCUMENT_FAULTY_ROW;
     }
-    if (number.doubtful && !documents->doubtful_line[number.mark])
-        documents->doubtful_line[number.mark] = line;
+    if (number.doubtful) {
+        keep_first(&column->marks.doubtful_line[number.mark], line);
+        keep_first(&documents->marks.doubtful_line[number.mark], line);
+    }
     if (number.valid && cell_number_append(&number, json))
         return DOCUMENT_MADE;
     (void)refuse(documents, "'%s' in the column '%s' %s", excerpt_of(cell).text,
@@ -284,16 +326,19 @@ void documents_preview(struct documents *documents, const struct cells *cells, u
         const struct cell_number number = cell_number_read(line_trim(take_cell(&reader)));
 
         if (documents->columns[i].is_number)
-            note_mark(documents, &number, line);
+            note_mark(documents, &documents->columns[i], &number, line);
     }
 }
 
-/* A leading zero, as in a postal code, is a sign that the digits are meant as text. */
-static void note_look(struct column *column, struct bytes cell)
+/* A leading zero, as in a postal code, is a sign that the digits are meant as text. Where commas
+ * divide the cells, "2,3" is more likely a list than a number. */
+static void note_look(const struct documents *documents, struct column *column, struct bytes cell)
 {
     const struct cell_number number = cell_number_read(cell);
+    const bool padded = number.whole.size > 1 && number.whole.data[0] == '0';
+    const bool listed = documents->commas_divide && memchr(cell.data, ',', cell.size);
 
-    if ((number.valid || number.grouped) && !(number.whole.size > 1 && number.whole.data[0] == '0'))
+    if ((number.valid || number.grouped) && !padded && !listed)
         column->has_numbers = true;
     else
         column->has_text = true;
@@ -310,7 +355,7 @@ static enum document_result append_value(struct documents *documents, struct col
     }
     if (column->is_number)
         return append_number(documents, column, cell, line, json);
-    note_look(column, cell);
+    note_look(documents, column, cell);
     if (append_string(json, cell))
         return DOCUMENT_MADE;
     (void)refuse(documents, NOT_UNICODE);
@@ -415,13 +460,13 @@ static void advise_escapes(const struct documents *documents)
 /* A German table writes twelve thousand as 12.000, and may have no fraction that shows it. */
 static void warn_of_doubtful_points(const struct documents *documents)
 {
-    if (!documents->doubtful_line[MARK_POINT] || documents->sure_line[MARK_POINT])
+    if (!documents->marks.doubtful_line[MARK_POINT] || documents->marks.sure_line[MARK_POINT])
         return;
     (void)fprintf(stderr,
                   "shoal: warning: numbers like 1.234 were read with a decimal point, the first at "
                   "line %" PRIu64
                   "; if their points separate thousands, remove those and load the file again\n",
-                  documents->doubtful_line[MARK_POINT]);
+                  documents->marks.doubtful_line[MARK_POINT]);
 }
 
 void documents_print_advice(const struct documents *documents, size_t key_column)

@@ -16,17 +16,22 @@ struct cells {
 void cells_add(struct cells *cells, struct bytes cell);
 void cells_clear(struct cells *cells); /* keeps the memory */
 
+/* What the numbers have shown so far. Each array has a line for each decimal mark, or 0. */
+struct marks {
+    uint64_t sure_line[MARK_COUNT]; /* the first in which it cannot be a thousands separator */
+    uint64_t
+        doubtful_line[MARK_COUNT]; /* the first in which it was read although it might be one */
+};
+
 struct column;
 
 /* It begins as all zeroes. */
 struct documents {
     struct column *columns;
-    size_t count; /* the header's cells */
-    size_t named; /* the same, without the empty ones at its end */
-    /* For each decimal mark: a line in which it cannot be a thousands separator, or 0. */
-    uint64_t sure_line[MARK_COUNT];
-    /* For each decimal mark: the first line in which it was read although it might be one, or 0. */
-    uint64_t doubtful_line[MARK_COUNT];
+    size_t count;       /* the header's cells */
+    size_t named;       /* the same, without the empty ones at its end */
+    bool commas_divide; /* the table's delimiter is the comma. The caller sets it. */
+    struct marks marks; /* of all columns of numbers together */
     char why[DIALECT_ERROR_SIZE - sizeof("line 18446744073709551615: ")]; /* after a failure */
 };
 
@@ -36,7 +41,7 @@ MUST_CHECK bool documents_begin(struct documents *documents, const struct cells 
 void documents_fini(struct documents *documents);
 
 /* Notes which decimal marks a row has. Call it for the first rows before any of them is converted,
- * so that 1,5 in a later row explains 1,234 in an earlier one. */
+ * so that 1,5 in a later row explains 1,234 above it. */
 void documents_preview(struct documents *documents, const struct cells *cells, uint64_t line);
 
 enum document_result { DOCUMENT_MADE, DOCUMENT_FAULTY_ROW, DOCUMENT_FAULTY_FILE };

@@ -381,6 +381,7 @@ static void begin_documents(struct rows *rows, const struct arguments *arguments
     const struct row *header = &rows->row;
 
     rows->in_header = false;
+    rows->documents.commas_divide = rows->dialect.delimiter == ',';
     if (header->problem[0]) {
         fail(rows, header->problem);
     } else if (seems_data(header, arguments) && !rows->dialect.key_name) {

@@ -106,15 +106,38 @@ def test_numbers_keep_their_digits_and_nothing_else_counts_as_one(tables):
 def test_a_decimal_comma_is_read_only_without_doubt(tables):
     assert tables.numbers(['1,234', '1,5', '-0,125', '1234,567'])[0] == ['1.234', '1.5', '-0.125', '1234.567']
     for cells, wanted, cause in [
-            (['1,234', '999'], [None, '999'], 'either a decimal comma, or a thousands separator'),
+            (['1,234', '999'], [None, '999'], 'is either 1.234 or 1234; write'),
             (['1,234', '1,5', '2.5'], [None, '1.5', '2.5'], 'as line 4 suggests'),
-            (['1.234', '1,5'], [None, '1.5'], 'either a decimal point, or a thousands separator, as line 3'),
+            (['-1.234', '1,5'], [None, '1.5'], 'is either -1.234 or -1234, as line 3'),
             (['1.234', '1.234.567'], [None, None], 'has thousands separators')]:
         stored, said = tables.numbers(cells, code=2)
         assert stored == wanted and cause in said, (cells, said)
     far = 'id;n\na;1.234\n' + f'{"b" * 1000};1\n' * 200 + 'c;1,5\n'
     assert re.search('line 203: .* mixes .* from line 2 on', tables.load(far, '--as-json --number n', code=2))
     assert not tables.values()
+
+
+def test_a_column_does_not_decide_the_decimal_mark_of_another(tables):
+    flags = '--as-json --number m --number n'
+    # Each table has the cells of two columns, and the objects' numbers. None stands for a skipped row.
+    for rows, wanted in [([('1,200', '1'), ('80', '2,3')], [None, (80, 2.3)]),
+                         ([('1.200', '1'), ('80', '2,3')], [None, (80, 2.3)]),
+                         ([('1.200', '1,200'), ('0.5', '2,3')], [(1.2, 1.2), (0.5, 2.3)]),
+                         ([('1,5', '1200'), ('1,250', '0,25')], [(1.5, 1200), (1.25, 0.25)])]:
+        text = 'id;m;n\n' + ''.join(f'{i};{m};{n}\n' for i, (m, n) in enumerate(rows))
+        tables.load(text, flags, code=2 if None in wanted else 0)
+        stored = {int(key): json.loads(value) for key, value in tables.values().items()}
+        assert [(stored[i]['m'], stored[i]['n']) if i in stored else None for i in (0, 1)] == wanted, text
+    far = ''.join(f'{i:01000};1;1\n' for i in range(200)) + 'c;1;1,5\n'
+    assert 'from line 2 on' in tables.load(f'id;m;n\na;1.234;1\n{far}', flags, code=2)
+    tables.load(f'id;m;n\na;1.234;1\nb;0.5;1\n{far}', flags)
+
+
+def test_columns_with_commas_are_advised_as_numbers_only_if_commas_do_not_divide_the_table(tables):
+    table = 'room,seats,floor,doors\nhall,"1,200",1,4\nstudio,80,"2,3",1\n'
+    assert tables.load(table, '--as-json').endswith('again and add --number doors\n')
+    said = tables.load('room;area;doors\nhall;1200,5;4\nstudio;80;1\n', '--as-json')
+    assert said.endswith('again and add --number area --number doors\n')
 
 
 def test_a_point_that_may_separate_thousands_is_warned_of(tables):
