@@ -19,7 +19,7 @@ enum { ADVISED_MAX = 8 };
 
 struct column {
     char *name;     /* NULL if the header's cell is empty */
-    char *member;   /* the name as a JSON string */
+    char *member;   /* the name as a JSON string; NULL if the column must be empty */
     bool is_number; /* --number names it */
     struct marks marks;
     /* What the cells of a column of strings have looked like so far. */
@@ -31,13 +31,15 @@ void cells_add(struct cells *cells, struct bytes cell)
     buffer_append_u32(&cells->encoded, (uint32_t)cell.size);
     buffer_append(&cells->encoded, cell.data, cell.size);
     cells->count++;
+    if (line_trim(cell).size > 0)
+        cells->used = cells->count;
     cells->size += cell.size + 1;
 }
 
 void cells_clear(struct cells *cells)
 {
     buffer_clear(&cells->encoded);
-    cells->count = cells->size = 0;
+    cells->count = cells->used = cells->size = 0;
 }
 
 /* Beyond the last cell, it returns empty ones. */
@@ -184,6 +186,9 @@ bool documents_begin(struct documents *documents, const struct cells *header,
         if (name.size > 0 && !name_column(documents, i, name, seen))
             return false;
     }
+    /* pandas and R put the rows' labels there, which may be more than their numbers. */
+    if (!documents->columns[0].member)
+        documents->columns[0].member = mem_string("\"\"");
     for (unsigned i = 0; i < arguments->number_count; i++) {
         if (!declare_number(documents, arguments->numbers[i]))
             return false;
@@ -311,18 +316,40 @@ static enum document_result append_number(struct documents *documents, struct co
 
 /* --- rows --- */
 
-/* Some programs leave out the empty cells at the end of a row. But a single cell is more likely a
- * note below the table, and with too many, nobody can tell which belongs to which column. */
+/* Some programs leave out the empty cells at the end of a row, and others add some. But a single
+ * cell is more likely a note below the table, and with too many, nobody can tell which belongs to
+ * which column. */
 static bool fits_header(const struct documents *documents, const struct cells *cells)
 {
-    return cells->count >= MIN(documents->named, (size_t)2) && cells->count <= documents->count;
+    return cells->count >= MIN(documents->named, (size_t)2) && cells->used <= documents->count;
+}
+
+/* An unquoted delimiter also gives a row an empty surplus cell, if its last column is empty. So a
+ * row may not be wider than one which shows that this column can be empty. */
+static bool check_surplus(struct documents *documents, const struct cells *cells, uint64_t line)
+{
+    const struct row_width width = {cells->count, line};
+    struct row_width *surplus = &documents->surplus, *empty_end = &documents->empty_end;
+
+    if (width.cells > MAX(documents->count, surplus->cells))
+        *surplus = width;
+    if (cells->used < documents->named && width.cells >= documents->named &&
+        (!empty_end->cells || width.cells < empty_end->cells))
+        *empty_end = width;
+    if (!empty_end->cells || surplus->cells <= empty_end->cells)
+        return true;
+    return refuse(documents,
+                  "line %" PRIu64 " has %zu cells and line %" PRIu64 " has %zu, and both end with "
+                  "an empty one, so an unquoted delimiter may have shifted the former's cells; "
+                  "quote that cell, or give both rows the same number of cells",
+                  surplus->line, surplus->cells, empty_end->line, empty_end->cells);
 }
 
 void documents_preview(struct documents *documents, const struct cells *cells, uint64_t line)
 {
     struct reader reader = {.rest = buffer_bytes(&cells->encoded)};
 
-    for (size_t i = 0; fits_header(documents, cells) && i < cells->count; i++) {
+    for (size_t i = 0; fits_header(documents, cells) && i < cells->used; i++) {
         const struct cell_number number = cell_number_read(line_trim(take_cell(&reader)));
 
         if (documents->columns[i].is_number)
@@ -377,17 +404,21 @@ enum document_result documents_convert(struct documents *documents, const struct
                          : "name each column, and quote cells that contain the delimiter");
         return DOCUMENT_FAULTY_ROW;
     }
+    if (!check_surplus(documents, cells, line))
+        return DOCUMENT_FAULTY_FILE;
     for (size_t i = 0; result == DOCUMENT_MADE && i < documents->count; i++) {
         struct column *column = &documents->columns[i];
         const struct bytes cell = take_cell(&reader);
 
-        if (column->name) {
+        if (!column->name && line_trim(cell).size == 0) /* Spreadsheets often save empty columns. */
+            continue;
+        if (column->member) {
             buffer_append_u8(json, separator);
             buffer_append(json, column->member, strlen(column->member));
             buffer_append_u8(json, ':');
             separator = ',';
             result = append_value(documents, column, cell, line, json);
-        } else if (line_trim(cell).size > 0) { /* Spreadsheets often save empty columns. */
+        } else {
             (void)refuse(documents,
                          "column %zu has '%s', but no name in the header; --as-json needs a name "
                          "for each column",

@@ -10,6 +10,7 @@
 struct cells {
     struct buffer encoded; /* for each cell: u32 size, text */
     size_t count;
+    size_t used; /* the same, without the empty ones at the end */
     size_t size; /* of their text, with a delimiter for each */
 };
 
@@ -23,6 +24,11 @@ struct marks {
         doubtful_line[MARK_COUNT]; /* the first in which it was read although it might be one */
 };
 
+struct row_width {
+    size_t cells; /* is 0 if there is no such row */
+    uint64_t line;
+};
+
 struct column;
 
 /* It begins as all zeroes. */
@@ -32,6 +38,8 @@ struct documents {
     size_t named;       /* the same, without the empty ones at its end */
     bool commas_divide; /* the table's delimiter is the comma. The caller sets it. */
     struct marks marks; /* of all columns of numbers together */
+    /* The widest row with surplus cells, and the narrowest one with an empty last column. */
+    struct row_width surplus, empty_end;
     char why[DIALECT_ERROR_SIZE - sizeof("line 18446744073709551615: ")]; /* after a failure */
 };
 

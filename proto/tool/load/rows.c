@@ -46,20 +46,20 @@ static void take_field(struct rows *rows, struct bytes field)
         match_column(dialect, line_trim(field), row->columns);
     if (row->columns == dialect->column)
         buffer_append(&row->key, field.data, field.size);
+    if (dialect->as_json)
+        cells_add(&row->cells, field);
 }
 
 /* Drops the spaces around a cell, as the CSV parser does where there are no quotes. */
 static void take_plain_field(struct rows *rows, struct bytes field)
 {
-    take_field(rows, field);
-    if (!rows->dialect.as_json)
-        return;
     while (field.size > 0 && isblank(field.data[field.size - 1]))
         field.size--;
     while (field.size > 0 && isblank(field.data[0]))
         field = bytes_of(field.data + 1, field.size - 1);
-    cells_add(&rows->row.cells, field);
-    rows->row.opens_quote |= field.size > 0 && field.data[0] == '"';
+    take_field(rows, field);
+    if (!rows->row.opens_quote && field.size > 0 && field.data[0] == '"')
+        rows->row.opens_quote = rows->row.columns;
 }
 
 static void split_plain(struct rows *rows, struct bytes line)
@@ -114,11 +114,7 @@ struct csv_row {
 
 static void on_field(void *data, size_t size, void *context)
 {
-    struct rows *rows = ((struct csv_row *)context)->rows;
-
-    take_field(rows, bytes_of(data, size));
-    if (rows->dialect.as_json)
-        cells_add(&rows->row.cells, bytes_of(data, size));
+    take_field(((struct csv_row *)context)->rows, bytes_of(data, size));
 }
 
 static void on_row_end(int character, void *context)
@@ -167,11 +163,17 @@ static struct quote_problem explain_quote(const struct dialect *dialect, const c
 static void take_unquoted(struct rows *rows, struct bytes line)
 {
     struct row *row = &rows->row;
+    const unsigned long key = rows->dialect.column;
+    bool hidden;
 
     row->empty = false;
-    if (row->columns == 0)
+    if (row->columns == 0) {
         split_plain(rows, line);
-    else if (row->columns++ < rows->dialect.column)
+        hidden = key > 1 && row->opens_quote && row->opens_quote <= key;
+    } else {
+        hidden = row->columns++ < key;
+    }
+    if (hidden)
         set_problem(row, explain_quote(&rows->dialect, "a misplaced quote hides the key").text);
 }
 

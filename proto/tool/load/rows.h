@@ -17,8 +17,9 @@ struct row {
     unsigned long columns;
     struct row_shape shape; /* is filled only for the rows at the top of the file */
     bool empty;
-    bool opens_quote; /* a cell begins with a quote that was read as text */
-    bool quoted;      /* it seems to have a quoted field, which an assumed format reads as text */
+    /* The first column that begins with a quote which was read as text, or 0. */
+    unsigned long opens_quote;
+    bool quoted; /* it seems to have a quoted field, which an assumed format reads as text */
     char problem[DIALECT_ERROR_SIZE]; /* why the row cannot be stored, or "" */
 };
 

@@ -148,10 +148,40 @@ def test_a_point_that_may_separate_thousands_is_warned_of(tables):
 
 
 def test_a_row_whose_cells_are_unclear_is_skipped(tables):
-    for row, cause in [('b,1,5,', 'has 3 columns, but this row has 4'), ('(1 row)', 'but this row has 1'),
+    for row, cause in [('b,1,5,x', 'has 3 columns, but this row has 4'), ('(1 row)', 'but this row has 1'),
                        (r'b,1,"say \"hi\""', 'a quote is misplaced'), ('b,5",",x"', 'a quote is misplaced')]:
         said = tables.load(f'id,n,note\na,1,\n{row}\n', '--as-json', code=2)
         assert 'line 3 is skipped' in said and cause in said and list(tables.values()) == ['a'], said
+
+
+def test_a_first_column_without_a_name_is_kept_under_the_empty_name(tables):
+    for table, label in [(',sku,n\n0,A-1,1.5\n', '"":"0",'), (',sku,n\n,A-1,1.5\n', ''),
+                         ('"","sku","n"\n"Fiat","A-1",1.5\n', '"":"Fiat",')]:
+        tables.load(table, '--as-json --number n --key sku')
+        assert tables.values() == {'A-1': '{' + label + '"sku":"A-1","n":1.5}'}
+    tables.load('"","mpg"\n"Fiat",32.4\n', '--as-json --number mpg')
+    assert tables.values() == {'Fiat': '{"":"Fiat","mpg":32.4}'}
+
+
+def test_surplus_delimiters_are_ignored_unless_they_may_come_from_shifted_cells(tables):
+    for rows, note in [('a;1,5;x;\nb;2;y;\n', '"y"'), ('a;1,5;x;; \nb;2;y\n', '"y"'),
+                       ('a;1,5;x;\nb;2;;\n', 'null')]:
+        tables.load(f'id;n;note\n{rows}', '--as-json --number n')
+        assert tables.values() == {'a': '{"id":"a","n":1.5,"note":"x"}',
+                                   'b': f'{{"id":"b","n":2,"note":{note}}}'}
+    for rows, cause in [('a,1,\nb,1,5,\n', 'line 3 has 4 cells and line 2 has 3'),
+                        ('b,1,5,\na,1,\n', 'line 2 has 4 cells and line 3 has 3'),
+                        ('a,1,,\nb,1,5,,\n', 'line 3 has 5 cells and line 2 has 4')]:
+        assert cause in tables.load(f'id,n,note\n{rows}', '--as-json', code=2)
+        assert not tables.values()
+
+
+def test_a_key_is_the_same_whatever_else_its_row_contains(tables):
+    for flags in '', '--as-json', '--format lines --delimiter ,':
+        tables.load('size,id,n\n5 cm, a ,1\n5" long, b ,1\n5 cm, c ,1"\n', f'--key id {flags}')
+        assert sorted(tables.values()) == ['a', 'b', 'c'], flags
+    for row in '5" long,x,"a"', '5" long,"x,y",a':
+        assert 'a misplaced quote hides the key' in tables.load(f'size,n,id\n{row}\n', '--key id', code=2)
 
 
 def test_a_short_row_ends_in_nulls_with_a_warning(tables):
