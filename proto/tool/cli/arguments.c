@@ -460,6 +460,8 @@ static bool check(struct arguments *arguments, const unsigned *seen)
         return complain("--sibling and --context exclude each other");
     if (arguments->sibling && arguments->options.overwrite)
         return complain("--sibling and --overwrite exclude each other");
+    if (arguments->sibling && arguments->keep_last)
+        return complain("--sibling and --keep-last exclude each other");
     if (arguments->sibling) /* The bucket's default may be lww, which would replace the values. */
         arguments->options.set |= SHOAL_OPTION_LWW;
     return true;

@@ -75,7 +75,7 @@ struct arguments {
     char *const *program; /* For `lock`: the program to run and its arguments, ending with NULL. */
 
     const char *format, *encoding, *delimiter, *key; /* for `load`; NULL if not given */
-    bool header, as_json;
+    bool header, as_json, keep_last, multiline;
     const char **numbers; /* the columns that --number names */
     unsigned number_count;
 

@@ -193,11 +193,11 @@ COMMAND(FOLLOW, tool_follow, ROUTES, "follow", "BUCKET", 1, 1,
     "--json in `version`. One that expires comes as 'deleted'.\n")
 COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "consistency n r w pr pw dw no-sloppy lww overwrite sibling ttl-ms after-us delimiter format key header "
-    "encoding as-json number retry-seconds connections depth", "stores each row of a file",
+    "encoding keep-last multiline as-json number retry-seconds connections depth", "stores each row of a file",
     "load people people.csv --key email",
-    "The value is the whole row; the key is its first column, or --key. If rows have\n"
-    "the same key, the last one wins. FILE may be '-' for standard input. Its encoding\n"
-    "comes from its byte order mark or --encoding, and the text is stored as UTF-8.\n"
+    "The value is the whole row; the key is its first column, or --key. FILE may be\n"
+    "'-' for standard input. Its encoding comes from its byte order mark, or else from\n"
+    "--encoding, and the text is stored as UTF-8.\n"
     "The format comes from --format, or else from the file's extension:\n"
     "  csv, tsv   fields may be quoted; the delimiter of csv is detected\n"
     "  jsonl      JSON objects, one on each line or in an array. The key is the member\n"
@@ -211,7 +211,8 @@ COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
     "Cells are then strings, except in the columns that --number names. An empty cell\n"
     "is null. With --as-json, a file of unknown format is read as csv.\n"
     "Empty rows are ignored. 'stored' counts each key once. Exit code 2: rows failed,\n"
-    "were skipped as faulty, or the file was not read to its end.\n")
+    "were skipped as faulty or cut off, replaced each other without --keep-last, or\n"
+    "the file was not read to its end.\n")
 COMMAND(DROP, tool_drop, ROUTES, "drop", "BUCKET", 1, 1, "consistency r w pw dw prefix registers retry-seconds",
     "deletes all keys of a bucket",
     "drop fruit --prefix test-",

@@ -227,6 +227,7 @@ bool lines_next(struct lines *lines, struct bytes *ret_line)
     *ret_line = bytes_of(lines->text.data + lines->at, size);
     consume(lines, size + found);
     lines->number++;
+    lines->unended = !found && ret_line->data[size - 1] != '\r';
     /* Any line may have a byte order mark, because `cat` leaves one where each file began. */
     line_drop_marks(ret_line);
     while (ret_line->size > 0 && ret_line->data[ret_line->size - 1] == '\r')

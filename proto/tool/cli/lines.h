@@ -28,6 +28,7 @@ struct lines {
     uint64_t consumed;
     char line_end;
     bool ended;
+    bool unended;      /* the last line returned had no line end */
     bool undecodable;  /* the error is that the file does not have its encoding */
     const char *error; /* why reading stopped early */
     char error_text[128];

@@ -353,22 +353,33 @@ static void print_file_error(const struct tool *tool, const struct rows *rows)
 }
 
 /* GeoJSON and the answers of many services have their rows inside one object. */
-static void print_wrapped_rows(const struct rows *rows)
+static void print_wrapped_rows(const struct load *load)
 {
+    const struct rows *rows = &load->rows;
     const bool too_long = rows->dialect.format == FORMAT_JSONL && rows->objects == 0 &&
                           rows_error(rows) && rows->lines.text.size > LINE_SIZE_MAX;
 
     if (too_long) {
         tool_complain("if the file is one object around an array, load the array's elements:");
-    } else if (rows->objects == 1 && rows->inner_count > 0) {
-        tool_complain("the file is one object, and so one row; to give a key to each of the %zu "
-                      "objects in its array:",
+    } else if (rows->objects == 1 && rows->inner_count > 0 &&
+               (rows_error(rows) || load->skipped > 0)) {
+        tool_complain("to give a key to each of the %zu rows within the object:",
                       rows->inner_count);
     } else {
         return;
     }
     (void)fprintf(stderr, "jq -c '%s[]' FILE | shoal load BUCKET - --key MEMBER\n",
                   too_long ? ".ARRAY" : rows->inner_path);
+}
+
+/* Whether rows may have replaced each other, although no flag has asked for that. A set of keys
+ * that has overflowed can no longer rule it out. */
+static bool may_have_lost_rows(const struct load *load)
+{
+    const struct arguments *arguments = &load->tool->arguments;
+
+    return !arguments->keep_last && (!arguments->sibling || arguments->options.lww) &&
+           (load->repeated.count > 0 || load->keys.overflowed);
 }
 
 /* Without this, the first sign that a table cannot be queried would be an empty result. */
@@ -417,6 +428,12 @@ static void report(const struct load *load, bool complete)
                       dialect_delimiter_name(dialect->overlooked).text);
     }
     print_warning(&load->repeated, "rows that replace an earlier row with the same key");
+    key_set_warn(&load->keys);
+    if (may_have_lost_rows(load)) {
+        tool_complain("only the last row of each key is stored; choose a --key that is unique, "
+                      "accept this with --keep-last, or keep all rows with --sibling%s",
+                      load->tool->arguments.options.lww ? " in place of --lww" : "");
+    }
     print_warning(&load->undivided, "rows without the delimiter, each its own key");
     print_warning(&load->short_rows,
                   "warning: rows with fewer cells than the header, whose last columns are null");
@@ -430,9 +447,8 @@ static void report(const struct load *load, bool complete)
     if (load->rows.header_repeats > 0)
         (void)fprintf(stderr, "shoal: rows that repeat the header, left out: %" PRIu64 "\n",
                       load->rows.header_repeats);
-    print_wrapped_rows(&load->rows);
+    print_wrapped_rows(load);
     print_query_advice(load);
-    key_set_warn(&load->keys);
     if (load->tool->arguments.json) {
         report_json(load, seconds, complete);
         return;
@@ -449,7 +465,7 @@ static enum exit_code load_file(struct tool *tool, FILE *file)
         .audit = {.job = tool->arguments.sibling ? "load sibling" : "load overwrite"},
         .batch = mem_resize(NULL, BATCH_ROWS_MAX, sizeof(struct entry *)),
         .keys = {.bytes_max = KEY_SET_BYTES_MAX}};
-    bool complete;
+    bool complete, whole;
     int r = 0;
 
     interrupt_defer();
@@ -470,12 +486,13 @@ static enum exit_code load_file(struct tool *tool, FILE *file)
     if (rows_error(&load.rows) && !interrupted())
         print_file_error(tool, &load.rows);
     report(&load, complete);
+    whole = complete && load.failed + load.skipped == 0 && !may_have_lost_rows(&load);
     clear_batch(&load);
     mem_free(load.batch);
     key_set_fini(&load.keys);
     audit_fini(&load.audit);
     rows_fini(&load.rows);
-    return complete && load.failed + load.skipped == 0 ? TOOL_OK : TOOL_ERROR;
+    return whole ? TOOL_OK : TOOL_ERROR;
 }
 
 enum exit_code tool_load(struct tool *tool)

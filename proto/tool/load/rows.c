@@ -2,8 +2,8 @@
 #include "proto/tool/load/rows.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/text_file.h"
 #include "proto/base/value_limit.h"
-#include "proto/tool/backup/export/json_key.h"
 
 #include <csv.h>
 #include <ctype.h>
@@ -39,7 +39,10 @@ static void take_field(struct rows *rows, struct bytes field)
     struct row *row = &rows->row;
 
     row->columns++;
-    row->empty &= line_trim(field).size == 0;
+    if (line_trim(field).size > 0) {
+        row->empty = false;
+        row->used = row->columns;
+    }
     if (rows->in_header)
         row_shape_add(&row->shape, row->columns, line_trim(field));
     if (rows->in_header && dialect->key_name)
@@ -69,6 +72,16 @@ static void split_plain(struct rows *rows, struct bytes line)
     for (; (found = memchr(at, rows->dialect.delimiter, (size_t)(end - at))); at = found + 1)
         take_plain_field(rows, bytes_of(at, (size_t)(found - at)));
     take_plain_field(rows, bytes_of(at, (size_t)(end - at)));
+}
+
+/* Counts the cells that the line has if its quotes are text. */
+static unsigned long count_plain_cells(struct bytes line, char delimiter)
+{
+    unsigned long count = 1;
+
+    for (size_t i = 0; i < line.size; i++)
+        count += line.data[i] == (uint8_t)delimiter;
+    return count;
 }
 
 /* Whether a field that begins within the first `size` bytes is quoted as in CSV. Its closing quote
@@ -171,7 +184,8 @@ static void take_unquoted(struct rows *rows, struct bytes line)
         split_plain(rows, line);
         hidden = key > 1 && row->opens_quote && row->opens_quote <= key;
     } else {
-        hidden = row->columns++ < key;
+        hidden = row->columns < key;
+        row->used = row->columns = count_plain_cells(line, rows->dialect.delimiter);
     }
     if (hidden)
         set_problem(row, explain_quote(&rows->dialect, "a misplaced quote hides the key").text);
@@ -183,7 +197,7 @@ static void take_unquoted_cells(struct rows *rows, struct bytes line)
 {
     struct row *row = &rows->row;
 
-    row->columns = 0;
+    row->used = row->columns = 0;
     row->shape = (struct row_shape){0};
     buffer_clear(&row->key);
     cells_clear(&row->cells);
@@ -222,6 +236,65 @@ static void split_csv(struct rows *rows, struct bytes line)
     csv_free(&csv.parser);
 }
 
+/* Whether a row of several lines looks like as many rows, between two quotes that are only text.
+ * Most of its further lines must have the cells of a whole row. A single one proves little, as in
+ * an address with a comma, so then the first line must be whole too. */
+static bool swallows_rows(const struct rows *rows)
+{
+    const char delimiter = rows->dialect.delimiter;
+    struct bytes rest = buffer_bytes(&rows->row.text);
+    const struct bytes line = text_file_next_line(&rest);
+    unsigned long first, width = rows->width, further = 0, whole = 0;
+
+    if (rest.size == 0)
+        return false;
+    first = count_plain_cells(line, delimiter);
+    if (!width)
+        width = first > 1 && !rows->in_header ? first : rows->row.columns;
+    while (rest.size > 0) {
+        const struct bytes next = text_file_next_line(&rest);
+        const unsigned long cells = count_plain_cells(next, delimiter);
+
+        if (line_trim(next).size == 0)
+            continue;
+        further++;
+        whole += cells == width || (cells == first && first > width);
+    }
+    return 2 * whole > further && (whole > 1 || first >= width);
+}
+
+static bool check_quotes(struct rows *rows)
+{
+    char why[DIALECT_ERROR_SIZE];
+
+    if (rows->multiline || !swallows_rows(rows))
+        return true;
+    (void)snprintf(why, sizeof(why),
+                   "quotes join the rows from here to line %" PRIu64
+                   " into one%s; if they are meant to, add --multiline",
+                   rows->lines.number, explain_quote(&rows->dialect, "").text);
+    fail(rows, why);
+    return false;
+}
+
+/* Finds swallowed rows, and a last row that was cut off. Returns false if the load must stop. */
+static bool check_table_row(struct rows *rows)
+{
+    struct row *row = &rows->row;
+
+    if (!check_quotes(rows))
+        return false;
+    if (rows->lines.unended && row->columns < rows->width) {
+        (void)snprintf(row->problem, sizeof(row->problem),
+                       "the file seems cut off, because its last row has %lu of %lu cells and no "
+                       "line end; if the row is whole, end it with one",
+                       row->columns, rows->width);
+    }
+    if (!rows->dialect.header && row->line >= rows->table_line)
+        rows->width = rows->width ? MIN(rows->width, row->columns) : row->columns;
+    return true;
+}
+
 /* --- JSON Lines --- */
 
 static void take_member(struct row *row, json_t *object, const char *name)
@@ -252,15 +325,25 @@ static void split_json(struct rows *rows, struct bytes text)
     if (!rows->dialect.key_name && json_object_get(object, "shoal_export")) {
         fail(rows, "this file is an export; use 'shoal import'");
     } else if (json_is_object(object)) {
-        if (rows->objects++ == 0)
-            rows->inner_count =
-                json_key_find_rows(object, rows->inner_path, sizeof(rows->inner_path));
+        rows->object_line = row->line;
+        if (rows->objects++ == 0 && !rows->values.in_array)
+            rows->inner_count = json_key_find_rows(object, rows->inner_path);
         if (!rows->dialect.key_name)
             rows->dialect.key_name = rows->member = mem_string(json_key_default_name(object));
         take_member(row, object, rows->dialect.key_name);
     } else {
         (void)snprintf(row->problem, sizeof(row->problem), "not a JSON object: %s",
                        object ? "an array, or a single value" : error.text);
+    }
+}
+
+/* Call it at the end of the file. A --key that finds its member says that the object is a row. */
+static void check_wrapped_rows(struct rows *rows)
+{
+    if (!rows_error(rows) && rows->objects == 1 && rows->inner_count > 0 && rows->member) {
+        rows->row.line = rows->object_line;
+        fail(rows, "the file is one object that seems to contain the rows; if it is itself a row, "
+                   "name the member with its key in --key");
     }
 }
 
@@ -353,6 +436,9 @@ static bool read_header(struct rows *rows)
         if (!read_row(rows))
             return false;
     }
+    if (!check_quotes(rows))
+        return false;
+    rows->width = rows->row.used;
     if (rows->row.columns > 1)
         buffer_append(&rows->header, rows->row.text.data, rows->row.text.size);
     return true;
@@ -425,7 +511,8 @@ void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments)
     const struct row *header = &rows->row;
 
     *rows = (struct rows){.lines = {.file = file, .encoding = encoding_of(arguments)},
-                          .in_header = true};
+                          .in_header = true,
+                          .multiline = arguments->multiline};
     if (!dialect_choose(arguments, &rows->lines, &rows->dialect, rows->error))
         return;
     if (rows->dialect.format != FORMAT_JSONL)
@@ -448,11 +535,15 @@ const struct row *rows_next(struct rows *rows)
 
     rows->in_header = false;
     for (;; rows->header_repeats++) {
-        if (!read_row(rows))
+        if (!read_row(rows)) {
+            check_wrapped_rows(rows);
             return NULL;
+        }
         if (!bytes_equal(buffer_bytes(&row->text), buffer_bytes(&rows->header)))
             break;
     }
+    if (rows->dialect.format != FORMAT_JSONL && !check_table_row(rows))
+        return NULL;
     row->value = buffer_bytes(&row->text);
     if (rows->dialect.as_json && !row->problem[0] && !make_document(rows))
         return NULL;

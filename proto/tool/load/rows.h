@@ -4,6 +4,7 @@
  * quoted field contains line breaks. Empty rows, the header and titles above it are left out. */
 #pragma once
 
+#include "proto/tool/backup/export/json_key.h"
 #include "proto/tool/backup/export/json_values.h"
 #include "proto/tool/load/dialect.h"
 #include "proto/tool/load/documents.h"
@@ -15,6 +16,7 @@ struct row {
     struct bytes value; /* what is stored: `text`, or with --as-json the row's object */
     struct cells cells; /* is filled only with --as-json */
     unsigned long columns;
+    unsigned long used;     /* the same, without the empty ones at the end */
     struct row_shape shape; /* is filled only for the rows at the top of the file */
     bool empty;
     /* The first column that begins with a quote which was read as text, or 0. */
@@ -34,16 +36,21 @@ struct rows {
     struct titles titles;
     uint64_t table_line;  /* The line number of the first row below the titles. */
     struct buffer header; /* the text of the header row */
+    /* The cells of a whole row: as many as the header names, or else as the narrowest row so far
+     * has. It is 0 while that is unknown. */
+    unsigned long width;
+    bool multiline; /* --multiline was given */
     /* Counts the rows that repeat the header, as in joined files. They are left out. */
     uint64_t header_repeats;
     /* The name of the key's member, if it was guessed for JSON Lines without --key.
      * `dialect.key_name` then points to it. */
     char *member;
-    uint64_t objects; /* JSON objects read so far */
-    /* The length of the longest array of objects within the first JSON object. */
+    uint64_t objects;     /* JSON objects read so far */
+    uint64_t object_line; /* where the last of them began */
+    /* The number of rows that the first JSON object seems to contain. */
     size_t inner_count;
-    char inner_path[128];           /* the path of that array, in the syntax of jq */
-    char error[DIALECT_ERROR_SIZE]; /* see rows_error */
+    char inner_path[JSON_KEY_PATH_SIZE]; /* the path of those rows, in the syntax of jq */
+    char error[DIALECT_ERROR_SIZE];      /* see rows_error */
 };
 
 void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments);

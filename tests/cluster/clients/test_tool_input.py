@@ -38,18 +38,76 @@ class Loader:
         return [value.decode() for value in seen['values']]
 
 
-def test_the_last_row_of_a_key_wins(cluster):
+def test_the_last_row_of_a_key_wins_if_a_flag_says_so(cluster):
     load = Loader(cluster, 'abc')
     rows = ''.join(f'city{i // 3};{i}\n' for i in range(90))
     for flags in '', '--lww', '--w 1 --r 1 --connections 4':
-        assert load('a', rows, *flags.split()).stdout.startswith('30 stored, 0 failed')
+        assert load('a', rows, '--keep-last', *flags.split()).stdout.startswith('30 stored, 0 failed')
         for i in range(30):
             assert load.get(f'city{i}') == [f'city{i};{3 * i + 2}'], flags
     load('a', rows, '--sibling')
     assert sorted(load.get('city0')) == ['city0;0', 'city0;1', 'city0;2']
     two_batches = ''.join(f'k;{i}\n' for i in range(131073))
-    assert load('a', two_batches).stdout.startswith('1 stored')
+    assert load('a', two_batches, '--keep-last').stdout.startswith('1 stored')
     assert load.get('k') == ['k;131072']
+
+
+def test_rows_that_replace_each_other_fail_the_load(cluster):
+    load = Loader(cluster)
+    table = 'country,order\nNO,1\nPE,2\nNO,3\n'
+    for name, content, flags in (('a.csv', table, '--header'), ('a.csv', table, '--as-json'),
+                                 ('a.csv', table, '--sibling --lww'), ('a', 'a;1\nb;2\n\n a ;3\n', ''),
+                                 ('a.json', '[\n{"id": 1},\n{"id": 2},\n{"id": "1"}]', '--json')):
+        said = load(name, content, *flags.split(), code=2).stderr
+        assert 'the same key: 1, the first at line 4' in said and '--keep-last' in said, said
+    assert 'exclude each other' in load('a.csv', table, '--sibling', '--keep-last', code=2).stderr
+
+
+def test_a_last_row_without_all_its_cells_and_its_line_end_is_cut_off(cluster):
+    load = Loader(cluster)
+    table = 'id,name,city\n1,Ann,Oslo\n'
+    for name, content, flags in (
+            ('a.csv', table + '2,Bo', '--as-json'), ('a.csv', table + '2,Bo', '--key id'),
+            ('a.csv', table + '2,Bo', ''), ('a.csv', table + '2', ''), ('a.csv', table + '2,5" n', ''),
+            ('a.tsv', (table + '2,Bo').replace(',', '\t').replace('\n', '\r\n'), '--header'),
+            ('a', (table + '2,Bo').replace(',', ';').replace('\n', '\r'), ''),
+            ('a.csv', 'People\n1,Ann,Oslo\n2,Bo', '')):
+        said = load(name, content, *flags.split(), code=2).stderr
+        assert 'line 3 is skipped: the file seems cut off' in said, said
+        assert load.get('1') and not load.get('2'), (content, flags)
+    for content, flags in ((table + '2,Bo\n', '--as-json'), (table + '2,Bo\r', '--as-json'),
+                           (table + '2,Bo\n3,Cy,Rome', '--as-json'), (table + '2,Bo,', '--as-json'),
+                           (table + '2,5" n,Rome', ''), ('id,name,\n2,Bo', '--as-json'),
+                           ('3,Cy,Rome\n1,Ann\n4,Di,Lima\n2,Bo', '')):
+        load('a.csv', content, *flags.split())
+        assert load.get('2'), (content, flags)
+
+
+def test_stray_quotes_that_swallow_rows_stop_the_load(cluster):
+    load = Loader(cluster)
+    # Each table has the rows a, b and so on, and the line where the quote opens.
+    for table, line in (('id,text\na,"Best\nb,late\n\nc,12"\nd,fine\n', 2), ('id,text\na,"Best\nb,12"\n', 2),
+                        ('id,m,n\na,"x,1\nb,y,2"\n', 2), ('id,m,n\na,x,"1\nb,y",2\n', 2),
+                        ('id,m,n\na,"x\nb,y,2\nc,z\nd,y",2\n', 2), ('id,m,\na,"x,\nb,y",\n', 2),
+                        ('id,"text\na,late\nb,12"\n', 1)):
+        keys = sorted(re.findall(r'^(\w),', table, re.M))
+        for name, delimiter in ('a.csv', ','), ('a.tsv', '\t'):
+            for flags in '--header', '--as-json':
+                done = load(name, table.replace(',', delimiter), flags, code=2)
+                assert f'line {line}: quotes join the rows' in done.stderr and not load.keys(), done
+            load(name, table.replace(',', delimiter), '--as-json', *advised_flags(done)[0])
+            assert load.keys() == keys, table
+    assert 'line 1: quotes join' in load('a.csv', 'a,x,"1\nb,y",2\n', code=2).stderr
+
+
+def test_a_field_may_span_lines_and_needs_a_flag_only_if_they_look_like_rows(cluster):
+    load = Loader(cluster)
+    for header, row, flags in (('id,to', 'a,"Main St\nSalem, OR"', '--multiline'),
+                               ('id,to', 'a,"Ann\nMain St\nSalem, OR"', ''),
+                               ('id,to,n', 'a,"Main St\nSalem, OR",1', ''),
+                               ('id,"price\n(EUR)",n', 'a,"x\ny",1', '')):
+        load('a.csv', f'{header}\n{row}\n', '--header', *flags.split())
+        assert load.get('a') == [row]
 
 
 def test_json_in_a_code_fence_loads_like_json_without_one(cluster):
@@ -67,12 +125,22 @@ def test_one_object_around_an_array_names_the_remedy(cluster):
     load = Loader(cluster)
     rows = [{'id': 'a'}, {'id': 'b'}]
     geo = {'type': 'FeatureCollection', 'bbox': [1, 2, 3], 'features': rows}
-    for text, code, path in ((json.dumps(geo), 0, '.features'), (json.dumps(geo, indent=1), 0, '.features'),
-                             (json.dumps(geo).replace('[{', '[\n{'), 0, '.features'),
-                             (json.dumps({'hits': {'all hits': rows}}), 2, '.hits."all hits"'),
-                             (json.dumps({'rows': rows * 400000}), 2, '.ARRAY')):
-        assert f"jq -c '{path}[]' FILE | shoal load" in load('a.json', text, code=code).stderr
-    assert 'jq' not in load('a.json', json.dumps([geo, geo])).stderr
+    for text, path in ((json.dumps(geo), '.features'), (json.dumps(geo, indent=1), '.features'),
+                       (json.dumps(geo).replace('[{', '[\n{'), '.features'),
+                       (json.dumps({'hits': {'all hits': rows}}), '.hits."all hits"'),
+                       (json.dumps({'id': 1, 'a': {'b': {'c': rows[:1]}}}), '.a.b.c'),
+                       (json.dumps({'count': 2, 'data': [['a', 1], ['b', 2]]}), '.data'),
+                       (json.dumps({'count': 2, 'users': dict(zip('ab', rows))}), '.users'),
+                       (json.dumps({'rows': rows * 400000}), '.ARRAY')):
+        assert f"jq -c '{path}[]' FILE | shoal load" in load('a.json', text, code=2).stderr
+        assert not load.keys(), text
+    assert 'line 2: the file is one object' in load('a.json', f'\n{json.dumps(geo)}\n\n', code=2).stderr
+    assert 'jq' in load('a.json', json.dumps(geo), '--key', 'id', code=2).stderr
+    for content, flags in ((geo, ['--key', 'type']), ([geo], []), ({**geo, 'features': ['x']}, [])):
+        assert 'jq' not in load('a.json', json.dumps(content), *flags).stderr
+        assert load.keys() == ['FeatureCollection']
+    load('a.jsonl', f'{json.dumps(geo)}\n{json.dumps({**geo, "type": "b"})}')
+    assert load.keys() == ['FeatureCollection', 'b']
 
 
 def test_encodings_and_line_ends_make_no_difference(cluster):
@@ -240,7 +308,7 @@ def test_lines_keep_their_quotes_with_a_warning_unless_they_were_asked_for(clust
             ('a', 'k,1\n' * 20000 + '"a,b",1\n', '--delimiter ,', '"a', True),
             ('a', '"a,b",1\n', '--delimiter , --format lines', '"a', False),
             ('a', 'k,{"a":1,"b":2},5" long\n', '--delimiter ,', 'k', False)):
-        done = load(name, content, *flags.split())
+        done = load(name, content, '--keep-last', *flags.split())
         assert load.get(key) and ('--format csv' in done.stderr) == warns, done
 
 
@@ -272,8 +340,8 @@ def test_titles_above_the_header_are_left_out(cluster):
     table = 'order,who,total\n1001,Ann,12\n1002,Bob,15\n'
     for head in '', 'Orders 2024,,\n', 'Orders\n\nExported:,2024-01-02\n,,\n', '# orders\n':
         for flags in '--header', '--key order':
-            done = load('a.csv', head + table + table, *flags.split())
-            assert done.stdout.startswith('2 stored') and ('titles' in done.stderr) == bool(head), done
+            done = load('a.csv', head + table + table.replace('100', '200'), *flags.split())
+            assert done.stdout.startswith('4 stored') and ('titles' in done.stderr) == bool(head), done
             assert load.get('1001') == ['1001,Ann,12']
     for content, flags, stored, advice in (
             ('Prices, May 2024\nsku,name\nA,a\n', '--header', 2, 'remove the titles'),

@@ -47,9 +47,21 @@ json_t *json_key_find(json_t *object, const char *name)
     return found;
 }
 
-static size_t count_rows(const json_t *member)
+/* Rows are the elements of an array of objects or arrays, or several objects under their names. */
+static size_t count_rows(json_t *member)
 {
-    return json_is_object(json_array_get(member, 0)) ? json_array_size(member) : 0;
+    const json_t *first = json_array_get(member, 0);
+    const char *name;
+    json_t *inner;
+
+    if (json_is_object(first) || json_is_array(first))
+        return json_array_size(member);
+    json_object_foreach(member, name, inner)
+    {
+        if (!json_is_object(inner))
+            return 0;
+    }
+    return json_object_size(member) > 1 ? json_object_size(member) : 0;
 }
 
 /* Appends one name to a path for jq. The user will paste the path between a shell's single quotes,
@@ -67,32 +79,38 @@ static void append_step(char *path, size_t path_size, const char *name)
                    quotable ? name : "NAME");
 }
 
-size_t json_key_find_rows(json_t *object, char *ret_path, size_t path_size)
+struct row_search {
+    char path[JSON_KEY_PATH_SIZE], *best_path;
+    size_t most;
+};
+
+/* NOLINTNEXTLINE(misc-no-recursion): the parser limits the depth. */
+static void search_rows(json_t *object, struct row_search *search)
 {
-    const char *name, *inner_name, *found[2] = {NULL, NULL};
-    json_t *member, *inner;
-    size_t most = 0;
+    const size_t size = strlen(search->path);
+    const char *name;
+    json_t *member;
 
     json_object_foreach(object, name, member)
     {
-        if (count_rows(member) > most) {
-            most = count_rows(member);
-            found[0] = name;
-            found[1] = NULL;
+        const size_t count = count_rows(member);
+
+        append_step(search->path, sizeof(search->path), name);
+        if (count > search->most) {
+            search->most = count;
+            memcpy(search->best_path, search->path, sizeof(search->path));
         }
-        json_object_foreach(member, inner_name, inner)
-        {
-            if (count_rows(inner) <= most)
-                continue;
-            most = count_rows(inner);
-            found[0] = name;
-            found[1] = inner_name;
-        }
+        search_rows(member, search);
+        search->path[size] = '\0';
     }
-    ret_path[0] = '\0';
-    for (unsigned i = 0; i < ARRAY_SIZE(found) && found[i]; i++)
-        append_step(ret_path, path_size, found[i]);
-    return most;
+}
+
+size_t json_key_find_rows(json_t *object, char ret_path[static JSON_KEY_PATH_SIZE])
+{
+    struct row_search search = {.best_path = ret_path};
+
+    search_rows(object, &search);
+    return search.most;
 }
 
 static bool append_plain(const json_t *member, struct buffer *key)

@@ -19,7 +19,9 @@ json_t *json_key_find(json_t *object, const char *name);
  * wrappers, such as {"$oid": ...}. Returns false for anything else. */
 MUST_CHECK bool json_key_append(json_t *member, struct buffer *key);
 
-/* Finds the longest array of objects in the first two levels of `object`. Writes its path in the
- * syntax of jq, such as .features or .hits.hits. Returns the array's length, or 0 if there is no
- * such array. */
-size_t json_key_find_rows(json_t *object, char *ret_path, size_t path_size);
+enum { JSON_KEY_PATH_SIZE = 128 };
+
+/* Finds the member, at any depth of `object`, that holds the most rows. Writes its path in the
+ * syntax of jq, such as .features or .hits.hits. Returns the number of its rows, or 0 if no member
+ * has any. */
+size_t json_key_find_rows(json_t *object, char ret_path[static JSON_KEY_PATH_SIZE]);
