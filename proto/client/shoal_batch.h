@@ -16,7 +16,7 @@
  *
  * Each key is a request of its own, with its own quorum, timeout and reply, and is repeated by the
  * rules in shoal.h. Nothing is atomic. The handle only sends the requests together: as one batch
- * for each node. A node that is too old for batches gets single requests. */
+ * for each node. */
 #pragma once
 
 #ifndef SHOAL_MUST_CHECK

@@ -22,7 +22,7 @@
  * shoal_page_next_typed also gives the items of a counter, set or map, each with its expiry.
  *
  * REGISTERS are followed apart from plain keys. So a bucket that has only registers gives nothing,
- * unless you add SHOAL_OPTION_REGISTERS to `options.set`. That needs Shoal 0.14, and excludes
+ * unless you add SHOAL_OPTION_REGISTERS to `options.set`. That excludes
  * `consistency`. shoal_entry_version then gives the version of each change, or 0 for a delete. An
  * expiry comes as a delete too. A cursor works only for the kind of key that it was made for.
  *

@@ -31,7 +31,7 @@
  *
  * Both kinds of request begin with their own size, which you must set with sizeof. So a later
  * release can append members. A library that is older than your program returns SHOAL_E_OPTIONS if
- * you use a member that it does not know. All members of the cluster need Shoal 0.14. */
+ * you use a member that it does not know. */
 #pragma once
 
 #ifndef SHOAL_MUST_CHECK

@@ -38,8 +38,7 @@ extern "C" {
  */
 enum shoal_condition { SHOAL_ALWAYS, SHOAL_IF_ABSENT, SHOAL_IF_EXISTS, SHOAL_IF_MATCH };
 
-/* Pass this as the `ttl_ms` of a single put to keep the register's present expiry. All members must
- * run 0.5 or later; otherwise the put fails as `refused` or `bad_request`. */
+/* Pass this as the `ttl_ms` of a single put to keep the register's present expiry. */
 #define SHOAL_TTL_KEEP (UINT64_C(1) << 63)
 
 /* All zeros are the defaults. A node answers `bad_request` to an option that the method lacks. */

@@ -57,7 +57,7 @@ SHOAL_MUST_CHECK int shoal_watch_open(struct shoal *shoal,
  * negative. Once a read has succeeded, the watch retries after temporary failures. The reply is
  * then a failure only if the time is over, or if retrying cannot help. That is so if most nodes
  * belong to another cluster (the reason `other_cluster`). The watch stays usable after a failure.
- * Nodes before 0.3 are polled. */
+ */
 SHOAL_MUST_CHECK int shoal_watch_next(struct shoal_watch *watch, int64_t wait_ms,
                                       struct shoal_reply *ret_reply, bool *ret_changed);
 void shoal_watch_close(struct shoal_watch *watch); /* never blocks; `watch` may be NULL */
@@ -78,8 +78,7 @@ SHOAL_MUST_CHECK int shoal_watch_submit(struct shoal *shoal,
                                         const struct shoal_watch_request *request,
                                         uint64_t *ret_id);
 /* Reads the key's version from the reply to shoal_watch_submit. Returns false if the reply is a
- * failure, or comes from a node before 0.3, which answers without waiting. In both cases, pause
- * before you ask again. */
+ * failure. In that case, pause before you ask again. */
 SHOAL_MUST_CHECK bool shoal_watch_version(const struct shoal_reply *reply, uint64_t *ret_version);
 
 #ifdef __cplusplus

@@ -555,7 +555,7 @@ components:
         For the next write. A put omits it if the key has values that its client has not seen. A context of more
         than 2,560 characters is replaced by `too-large`, which no write accepts; JSON answers have all of it.
         If the gateway has left the write out for a later one, the context is read-only: it is good for a read, but
-        lets a write replace nothing. Gateways before 0.11 refuse it.
+        lets a write replace nothing.
       schema: {type: string}
     Explain: {description: "With `explain`, a line for each node.", schema: {type: string}}
     Owners:

@@ -237,7 +237,9 @@ static void pack_layout(struct world *world, struct buffer *buffer)
 /* To hello, ping, get or put, from a node of this or another cluster or layout. */
 static void pack_values(struct world *world, struct buffer *buffer)
 {
-    pack_map(buffer, 9);
+    pack_map(buffer, 10);
+    pack_entry_array(buffer, "methods", 1);
+    pack_str(buffer, "register_commit");
     pack_entry_uint(buffer, "version", 1);
     pack_entry_uint(buffer, "value", 1);
     pack_str(buffer, "cluster_id");

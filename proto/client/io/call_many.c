@@ -86,8 +86,7 @@ static bool is_lww(struct many *many, const struct shoal_request *put)
     if (put->options.set & SHOAL_OPTION_LWW)
         return put->options.lww;
     link = greeted_link(many, put);
-    return link &&
-           greeting_bucket_has(link, bytes_of(put->bucket.data, put->bucket.size), BUCKET_LWW);
+    return link && greeting_bucket_is_lww(link, bytes_of(put->bucket.data, put->bucket.size));
 }
 
 /* Whether the nodes may refuse this put for its size or its expiry, although they take the later

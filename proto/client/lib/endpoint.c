@@ -308,7 +308,7 @@ void link_uncount_request(struct link *link, uint64_t size, bool waits)
 
 void link_reset(struct link *link)
 {
-    buffer_fini(&link->buckets);
+    buffer_fini(&link->lww_buckets);
     buffer_fini(&link->batched);
     buffer_fini(&link->in);
     buffer_fini(&link->out);

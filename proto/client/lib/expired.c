@@ -27,7 +27,7 @@ static struct link *next_listener(struct client *client)
         client->expired.told = (client->expired.told + 1) % endpoints->count;
         links = endpoints->at[client->expired.told].links;
         for (unsigned lane = 0; links && lane < endpoints->lanes; lane++) {
-            if (links[lane].state == LINK_UP && links[lane].takes_expired_calls)
+            if (links[lane].state == LINK_UP)
                 return &links[lane];
         }
     }

@@ -18,14 +18,10 @@ bool greeting_answer(struct client_turn *turn, struct link *link,
                      const struct rpc_response *response);
 /* Call it when the node's answer names a layout, which shows that it has joined a cluster. It may
  * begin the greeting again. */
-void greeting_saw_layout(struct client_turn *turn, struct link *link, uint64_t digest);
+void greeting_saw_layout(struct client_turn *turn, struct link *link);
 
-/* What the settings of the link's node say about a bucket. */
-enum bucket_trait {
-    BUCKET_LWW = 1 << 0,
-    BUCKET_WRITE_QUORUM = 1 << 1, /* it has `w`, `pw`, or a higher `dw` than the cluster's */
-};
-bool greeting_bucket_has(const struct link *link, struct bytes bucket, enum bucket_trait trait);
+/* Whether the settings of the link's node give this bucket `lww`. */
+bool greeting_bucket_is_lww(const struct link *link, struct bytes bucket);
 /* Returns any link whose greeting is complete, or NULL. */
 const struct link *greeting_any_link(const struct client *client);
 

@@ -5,11 +5,10 @@
 #include "proto/client/lib/health.h"
 #include "proto/client/lib/regions/regions.h"
 
-/* Requests the layout. A handle with failover also asks for the addresses of the other regions,
- * unless the node is older than 0.3 and would refuse that option. */
+/* Requests the layout. A handle with failover also asks for the addresses of the other regions. */
 static void ask(struct client_turn *turn, struct link *link)
 {
-    const bool others = turn->client->regions.count > 1 && link->tells_region;
+    const bool others = turn->client->regions.count > 1;
     const struct rpc_request request = {
         .id = DISPATCH_OWN_MSGID | RPC_LAYOUT,
         .method = RPC_LAYOUT,
@@ -101,7 +100,7 @@ void refresh_answer(struct client_turn *turn, struct link *link,
     link->layout_asked = false;
     if (!asked || response->failed || route_decode_for(&route, response->result, client->zone))
         return;
-    greeting_saw_layout(turn, link, route.digest);
+    greeting_saw_layout(turn, link);
     if (!link->verified || !regions_note_layout(client, link, response->result))
         return;
     if (from_unfit && has_fit_link(&client->endpoints)) {

@@ -48,7 +48,7 @@ static const struct {
     [RPC_INCOMPLETE] = {ELSEWHERE, SHUN_ALL},
     [RPC_STALE] = {ELSEWHERE, SHUN_ALL},
     [RPC_REFUSED] = {ELSEWHERE, SHUN_ALL},
-    /* The node runs a release before 0.3. */
+    /* The node has not been upgraded yet. */
     [RPC_UNKNOWN_METHOD] = {ELSEWHERE, SHUN_NOT},
 };
 
@@ -73,7 +73,7 @@ bool repeats_others_may_help(const struct pending *pending, enum rpc_error error
 static bool is_final_for_change(const struct pending *pending, enum rpc_error error)
 {
     return pending->request.method == RPC_CHANGE && pending_sends_write(pending) &&
-           (error == RPC_REFUSED || error == RPC_UNKNOWN_METHOD ||
+           (error == RPC_REFUSED ||
             (pending->request.change.counts && pending->reply.may_apply != 0));
 }
 
@@ -107,8 +107,7 @@ bool repeats_try_again(struct client_turn *turn, struct pending *pending, unsign
         pending->read_repeats += pending->attempts - SOON_ATTEMPTS;
         pending->attempts = SOON_ATTEMPTS;
     }
-    if (!repeats_allowed(turn, pending) || is_final_for_change(pending, error) ||
-        (pending->doubt_ends_drop && pending->reply.may_apply == 1))
+    if (!repeats_allowed(turn, pending) || is_final_for_change(pending, error))
         return false;
     if (soon || error_rules[error].repeat == AFTER_PAUSE) {
         repeats_queue(turn, pending, index, soon);
@@ -155,7 +154,7 @@ bool repeats_try_register_again(struct client_turn *turn, struct pending *pendin
         pending->maybe_applied = false;
     if (error == RPC_BAD_REQUEST) /* the cause may be a request id whose time is too far ahead */
         callers_trust_clock(&turn->client->callers);
-    if (error == RPC_REFUSED || error == RPC_UNKNOWN_METHOD || (error == RPC_UNKNOWN && after_ms))
+    if (error == RPC_REFUSED || (error == RPC_UNKNOWN && after_ms))
         return false;
     return repeats_try_again(turn, pending, index, link, error);
 }

@@ -256,40 +256,6 @@ static char *take_memory(struct shoal_reply *reply, const struct parts *parts, s
     return copy_printable(text, name);
 }
 
-/* Derives the reason from the error's message, for older nodes that send no reason. Add no rows for
- * new errors. */
-static enum rpc_reason reason_of_words(const struct rpc_response *response)
-{
-    static const struct {
-        enum rpc_error code;
-        enum rpc_reason reason;
-        const char *words;
-    } rows[] = {
-        {RPC_INCOMPLETE, REASON_LAST_COPY, "the last copy of this key"},
-        {RPC_INCOMPLETE, REASON_DAMAGED, "a damaged record"},
-        {RPC_UNAVAILABLE, REASON_DAMAGED, "damaged keys"},
-        {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'typed' is "},
-        {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'whole' is "},
-        {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'plan' has no meaning for put"},
-        {RPC_BAD_REQUEST, REASON_LACKS_FEATURE, "option 'registers' is "},
-        {RPC_BAD_REQUEST, REASON_ID_AHEAD, "`request_id` must begin"},
-        {RPC_REFUSED, REASON_LACKS_FEATURE, "work once all members have them"},
-        {RPC_REFUSED, REASON_NODE_NOT_FOUND, "no new node called"},
-        {RPC_REFUSED, REASON_NODE_RUNNING, "If it has just crashed"},
-        {RPC_REFUSED, REASON_TLS, "requires TLS"},
-        {RPC_OVERLOADED, REASON_TLS, "TLS connections"},
-    };
-    const enum rpc_error code = rpc_error_of(response->code);
-    const struct bytes message = response->message;
-
-    for (unsigned i = 0; i < ARRAY_SIZE(rows) && message.size > 0; i++) {
-        if (rows[i].code == code &&
-            memmem(message.data, message.size, rows[i].words, strlen(rows[i].words)))
-            return rows[i].reason;
-    }
-    return REASON_NONE;
-}
-
 struct bytes reply_reason_in(const struct rpc_response *response)
 {
     CLEANUP(unpacked_fini) struct unpacked details;
@@ -297,7 +263,7 @@ struct bytes reply_reason_in(const struct rpc_response *response)
 
     if (!unpack_part(&details, response->result) ||
         !unpack_bytes(unpack_find(&details.root, "reason"), &reason))
-        return bytes_of_string(rpc_reason_text(reason_of_words(response)));
+        return bytes_of_string("");
     return bytes_of(reason.data, MIN(reason.size, (size_t)MESSAGE_SIZE_MAX));
 }
 
@@ -314,35 +280,11 @@ bool reply_has_reason(const struct shoal_reply *reply, enum rpc_reason reason)
     return strcmp(shoal_reason_of(reply), rpc_reason_text(reason)) == 0;
 }
 
-/* Returns the error's message. If an older node has refused one of these options, the message is
- * replaced by advice to upgrade. These failures deliberately get no reason, because `lacks_feature`
- * would make callers go on without the option. */
-static struct bytes message_of(const struct rpc_response *response)
-{
-    static const struct {
-        const char *refusal, *advice;
-    } rows[] = {
-        {"option 'consistency' is unknown",
-         "the node is too old for consistency levels: upgrade all nodes to Shoal 0.7 or later"},
-        {"option 'registers' has no meaning for scan",
-         "the node is too old for scans of registers: upgrade all nodes to Shoal 0.10 or later"},
-        {"option 'registers' has no meaning for follow",
-         "the node is too old to follow registers: upgrade all nodes to Shoal 0.14 or later"},
-        {"option 'query' is unknown",
-         "the node is too old for queries: upgrade all nodes to Shoal 0.14 or later"},
-    };
-
-    for (unsigned i = 0; i < ARRAY_SIZE(rows); i++)
-        if (bytes_equal(response->message, bytes_of_string(rows[i].refusal)))
-            return bytes_of_string(rows[i].advice);
-    return response->message;
-}
-
 static void fill_failure(struct shoal_reply *reply, const struct rpc_response *response,
                          const char *node, const msgpack_object *details)
 {
     const struct parts parts = {.reason = reply_reason_in(response)};
-    struct bytes code = response->code, message = message_of(response);
+    struct bytes code = response->code, message = response->message;
 
     code.size = MIN(code.size, sizeof(reply->code) - 1);
     message.size = MIN(message.size, (size_t)MESSAGE_SIZE_MAX);
@@ -458,17 +400,6 @@ void reply_fail(struct shoal_reply *reply, const char *code, enum rpc_reason rea
     reply->failed = true;
     memcpy(reply->code, code, strlen(code) + 1);
     (void)take_memory(reply, &parts, bytes_of(NULL, 0), bytes_of_string(message), node);
-}
-
-void reply_replace_reason(struct shoal_reply *failure, const char *reason)
-{
-    const struct parts parts = {.reason = bytes_of_string(reason)};
-    void *before = TAKE(failure->memory);
-
-    assert(failure->failed);
-    (void)take_memory(failure, &parts, bytes_of(failure->result.data, failure->result.size),
-                      bytes_of_string(failure->message), failure->node);
-    mem_free(before);
 }
 
 void reply_copy(struct shoal_reply *ret_copy, const struct shoal_reply *reply)

@@ -55,14 +55,9 @@ void reply_check_snapshot(struct shoal_reply *reply, uint64_t count, const char 
 void reply_fail(struct shoal_reply *reply, const char *code, enum rpc_reason reason,
                 const char *node, const char *message);
 
-/* The reason of a node's error, as a view into the response or a static text. Empty: it has none.
- */
+/* The reason of a node's error, as a view into the response. Empty: it has none. */
 struct bytes reply_reason_in(const struct rpc_response *response);
 bool reply_has_reason(const struct shoal_reply *reply, enum rpc_reason reason);
-
-/* The reason of a drop that must not be repeated by a program: see drops.h. */
-#define REPLY_UNCONFIRMED "unconfirmed"
-void reply_replace_reason(struct shoal_reply *failure, const char *reason);
 
 /* Copies the reply to a put. `ret_copy` gets memory of its own. */
 void reply_copy(struct shoal_reply *ret_copy, const struct shoal_reply *reply);

@@ -79,7 +79,8 @@ static uint64_t spare_us_of(const struct client_turn *turn, const struct pending
     return (pending->deadline_us - turn->now_us) / 4;
 }
 
-void timing_await_ping(struct client_turn *turn, struct pending *pending, struct link *link)
+/* Pauses the request until the node has told its clock, but only briefly. */
+static void await_clock(struct client_turn *turn, struct pending *pending, struct link *link)
 {
     timing_ask(turn, link);
     pending->clock_waits++;
@@ -92,7 +93,7 @@ bool timing_postpones(struct client_turn *turn, struct pending *pending, struct 
     if (!link->clock.known || pending->clock_waits == CLOCK_WAITS_MAX ||
         !is_vague(&link->clock, turn->now_us, spare_us_of(turn, pending)))
         return false;
-    timing_await_ping(turn, pending, link);
+    await_clock(turn, pending, link);
     return true;
 }
 
@@ -127,7 +128,7 @@ void timing_set_options(struct client_turn *turn, struct pending *pending, struc
 void timing_set_read_deadline(struct client_turn *turn, struct pending *pending, struct link *link)
 {
     pending->request.options.set &= ~RPC_OPTION_DEADLINE_MS;
-    if (!link->takes_read_deadlines || !link->clock.known)
+    if (!link->clock.known)
         return;
     if (remote_clock_due(&link->clock, turn->now_us / 1000))
         timing_ask(turn, link);

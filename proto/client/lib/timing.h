@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Sets the times that a write carries: its deadline and the time of its submission, both on the
- * receiving node's clock, and the lww timestamp that it must exceed. Older nodes do not report
- * their clock, and get none of these options. */
+ * receiving node's clock, and the lww timestamp that it must exceed. */
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
@@ -22,9 +21,6 @@ void timing_note_clocks(const struct client_turn *turn, struct link *link,
 void timing_answer(struct client_turn *turn, struct link *link,
                    const struct rpc_response *response);
 
-/* Calls timing_ask, and pauses the request until the answer comes, but only briefly. It counts that
- * in `clock_waits`. */
-void timing_await_ping(struct client_turn *turn, struct pending *pending, struct link *link);
 /* Pauses a write until the node has reported its clock again, if the estimate of that clock is too
  * imprecise for the time that is left. Returns false if the write should be sent now. */
 bool timing_postpones(struct client_turn *turn, struct pending *pending, struct link *link);

@@ -139,7 +139,7 @@ static void on_wait(struct gateway_call *call, struct shoal_reply *reply)
     if (!add_headers_or_fail(request, reply))
         return;
     if (!shoal_watch_version(reply, &version)) {
-        http_refuse(request, 501, "unknown_method", "the node %s is too old to wait", reply->node);
+        http_refuse(request, 502, "malformed", "the node %s has told no version", reply->node);
         return;
     }
     state = http_json_state(reply);

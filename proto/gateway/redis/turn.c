@@ -23,7 +23,6 @@ enum {
     MIXING_LOAD = 8,
     SHORT_VALUE_SIZE = 256, /* answers with a value up to this size need no check of the budget */
     WRITE_COPIES = 2,       /* the value as it was read, and as it is changed */
-    EXPIRY_GRID_MS = 32,
 };
 
 /* An add must keep its result within this bound. Then none of the intermediate sums of its turn's
@@ -401,26 +400,6 @@ static uint64_t ttl_until(const struct redis_state *state, uint64_t at_ms)
     return MIN(MAX(at_ms, state->now_ms) - state->now_ms, TTL_MS_MAX);
 }
 
-/* Writes a value and keeps its expiry, in a cluster that has a node before 0.5. There a put can
- * only state a ttl, which begins when the put arrives. So each put would delay the expiry a little,
- * and a busy key would never expire. To prevent that, time is divided into intervals of
- * EXPIRY_GRID_MS, and the put aims at a fixed point early in the expiry's interval. The next put
- * finds the expiry in the same interval, unless this one has travelled for longer than the rest of
- * it. */
-static void put_with_rounded_expiry(struct redis_turn *turn)
-{
-    const uint64_t at_ms = turn->state.expires_ms;
-    struct shoal_register_request request = turn->request;
-
-    request.options.ttl_ms =
-        ttl_until(&turn->state, at_ms - at_ms % EXPIRY_GRID_MS + EXPIRY_GRID_MS / 4);
-    if (request.options.ttl_ms == 0) { /* that point has passed */
-        request.method = SHOAL_REGISTER_DELETE;
-        request.value = shoal_view(NULL, 0);
-    }
-    ask(turn, request);
-}
-
 static void write_state(struct redis_turn *turn, enum shoal_condition condition)
 {
     const struct redis_state *state = &turn->state;
@@ -568,15 +547,6 @@ static void take_failure(struct redis_turn *turn, struct shoal_reply *reply)
         end_turn(turn, splits ? END_SPLIT : END_FAILED);
 }
 
-/* Whether the put was refused because of SHOAL_TTL_KEEP. A node before 0.5 does not know that
- * option, and a later node refuses it while such a node is a member. */
-static bool lacks_keep_ttl(const struct redis_turn *turn, const struct shoal_reply *reply)
-{
-    return turn->request.options.ttl_ms == SHOAL_TTL_KEEP && !turn->in_doubt &&
-           reply->may_apply != 1 &&
-           (strcmp(reply->code, "bad_request") == 0 || strcmp(reply->code, "refused") == 0);
-}
-
 static void call_done(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct redis_turn *turn = CONTAINER_OF(call, struct redis_turn, call);
@@ -591,8 +561,6 @@ static void call_done(struct gateway_call *call, struct shoal_reply *reply)
         take_sum(turn, reply);
     else if (reply->failed && strcmp(reply->code, "conflict") == 0)
         take_conflict(turn);
-    else if (reply->failed && lacks_keep_ttl(turn, reply))
-        put_with_rounded_expiry(turn);
     else if (reply->failed)
         take_failure(turn, reply);
     else if (turn->request.method == SHOAL_REGISTER_GET)

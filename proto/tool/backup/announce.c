@@ -51,7 +51,7 @@ void backup_announce(struct tool *tool, bool succeeded)
     uint64_t end_us;
 
     first.options.set |= option;
-    /* A node before 0.5 refuses `backup_failed`, which does no harm. */
+    /* A failure of this call does no harm. */
     (void)!shoal_call(tool->shoal, &first, &reply);
     end_us = shoal_now_us() + PATIENCE_US;
     nodes = other_nodes(tool);

@@ -258,7 +258,7 @@ static bool ask(struct run *run, struct worker *worker, unsigned tag)
     options.set &= SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
     watch_fit_level(run, &options);
     worker->is_wide = run->watch.wide;
-    pack_array(&packed, grouped > 0 ? 5 : 4); /* A node before 0.6 takes only four. */
+    pack_array(&packed, grouped > 0 ? 5 : 4);
     pack_array(&packed, scope->bucket_count);
     for (unsigned i = 0; i < scope->bucket_count; i++)
         pack_bin(&packed, backup_name_bytes(&scope->buckets[i]));

@@ -24,18 +24,12 @@ bool audit_announce(struct audit *audit, struct patience *patience, const struct
     request.key = shoal_text(job);
     /* If the bucket's name or the token is refused, the writes are too, and they report that. */
     if (retry_call(patience, tool, &request, &reply) != 0 ||
-        (reply.failed && !retry_is_worth_waiting(&reply) &&
-         strcmp(reply.code, "unknown_method") != 0))
+        (reply.failed && !retry_is_worth_waiting(&reply)))
         return true;
     audit->is_over = is_last || reply.failed;
-    if (reply.failed && strcmp(reply.code, "unknown_method") != 0) {
-        tool_print_failure(&reply);
-        return false;
-    }
     if (reply.failed)
-        tool_complain("the audit log will not show this job, because %s runs a release before 0.10",
-                      reply.node);
-    return true;
+        tool_print_failure(&reply);
+    return !reply.failed;
 }
 
 void audit_fini(struct audit *audit)

@@ -15,7 +15,7 @@ struct audit {
 };
 
 /* Announces the job, unless that was done for this bucket. If the cluster cannot be asked, it
- * prints the cause and returns false. A node before 0.10 only causes a warning. */
+ * prints the cause and returns false. */
 MUST_CHECK bool audit_announce(struct audit *audit, struct patience *patience,
                                const struct tool *tool, struct shoal_bytes bucket);
 void audit_fini(struct audit *audit);

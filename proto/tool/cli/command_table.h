@@ -354,7 +354,7 @@ COMMAND(CONSISTENCY, tool_consistency, ROUTES, "consistency", "", 0, 0, "seconds
     "missed the write, how soon they were fresh, and how many owners may fail.\n"
     "A write includes a sync to disk, unless the bucket or the cluster has dw = 0.\n"
     "It touches only keys of its own, and deletes them at the end, also after Ctrl-C.\n"
-    "All nodes must run 0.7 or later, and a token must allow writing to the bucket.\n"
+    "A token must allow writing to the bucket.\n"
     "Exit code 0: measured, even if some levels were unavailable; 2: error.\n")
 COMMAND(BENCH, tool_bench, ROUTES, "bench", "", 0, 0,
     "consistency n r w pr pw dw no-sloppy lww notfound-ok overwrite sibling ttl-ms connections depth batch "
@@ -461,7 +461,7 @@ COMMAND(COMPACT, tool_compact, 0, "compact", "[status] [--wait]", 0, 1, "seconds
     "compact --wait",
     "When it is done, no file of any member holds a value that was deleted, replaced\n"
     "or expired before it began. Each node rewrites all its data for that, at the pace\n"
-    "of background work. It fails if a member is away, runs a release before 0.6, or\n"
+    "of background work. It fails if a member is away, or if one\n"
     "keeps an old store. It does not change backups: see manual/operate/erasing.md.\n"
     "It exits with 3 if removed counters or hidden values are left, and says what to do.\n"
     "'compact status' begins nothing, and shows the latest run of the given nodes.\n"

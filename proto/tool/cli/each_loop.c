@@ -33,8 +33,6 @@ static void ask_loop(struct loop_poll *poll, const char *node, const char *addre
         miss(poll, node, shoal_outcome_text(r));
     else if (!reply.failed)
         poll->take(poll->owner, node, reply.result);
-    else if (strcmp(reply.code, "unknown_method") == 0)
-        miss(poll, node, "it runs an older version");
     else
         miss(poll, node, reply.message);
     shoal_close(shoal);

@@ -11,8 +11,6 @@ enum { TELL_US = 10 * 1000 * 1000, INCOMPLETE_SECONDS = 3 };
  * compact, and then they make room by themselves. */
 bool retry_is_worth_waiting(const struct shoal_reply *reply)
 {
-    if (strcmp(shoal_reason_of(reply), REPLY_UNCONFIRMED) == 0)
-        return false;
     return reply_may_pass(reply) || strcmp(reply->code, "disk_full") == 0;
 }
 

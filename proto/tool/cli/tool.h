@@ -79,8 +79,6 @@ void tool_poll_loops(struct loop_poll *poll, const json_t *layout);
 
 /* Returns the member's state as it is shown to people, with "stopped" for gossip's "left". */
 const char *tool_member_state(const json_t *member);
-/* Prints alarms for a node before 0.9, which does not judge these problems itself. */
-void tool_print_old_alarms(const json_t *status);
 
 /* Prints a space, and then the decoded bucket or key, escaped so that it is always one word. */
 void tool_print_name(const char *base64);
@@ -97,8 +95,6 @@ void tool_print_count(const struct arguments *arguments, uint64_t count, bool ma
 void tool_print_typed(const struct shoal_reply *reply, const struct shoal_typed *typed);
 /* Prints what --verbose and --explain ask for: which nodes answered, and how. */
 void tool_print_details(const struct tool *tool, const struct shoal_reply *reply);
-/* Whether a get with SHOAL_OPTION_TYPED has failed because a node is older than data types. */
-bool tool_lacks_types(const struct shoal_reply *reply);
 
 /* Opens a handle that asks only this member. Returns an outcome of libshoal. The caller closes the
  * handle even after a failure. */

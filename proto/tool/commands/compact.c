@@ -190,23 +190,9 @@ static const json_t *member_with(const json_t *report, const char *flag)
     return NULL;
 }
 
-/* Returns a node that runs release 0.6, or NULL. Such a node keeps the values that have lost to a
- * write with a later timestamp. If it leads the run, the report lacks the field `keeps_losers`
- * altogether. */
-static const char *name_of_old_node(const struct run *run)
-{
-    const json_t *first = json_array_get(json_object_get(run->report, "members"), 0);
-    const json_t *member = member_with(run->report, "keeps_losers");
-
-    if (!json_object_get(first, "keeps_losers"))
-        return run->node;
-    return member ? json_get_string(member, "name") : NULL;
-}
-
 static bool kept_something(const struct run *run)
 {
-    return member_with(run->report, "kept_counters") || sum_of(run->report, "kept_values") > 0 ||
-           name_of_old_node(run);
+    return member_with(run->report, "kept_counters") || sum_of(run->report, "kept_values") > 0;
 }
 
 static void print_kept(const struct run *run)
@@ -223,11 +209,6 @@ static void print_kept(const struct run *run)
                "first keys under compact-keeps-hidden-value; write or delete these again, and run "
                "shoal compact again\n",
                (unsigned long long)kept_values, kept_values == 1 ? "replica" : "replicas");
-    }
-    if (name_of_old_node(run)) {
-        printf("- any values that lost to a concurrent write with lww or of a map's field, because "
-               "node %s runs release 0.6; upgrade all members, and run shoal compact again\n",
-               name_of_old_node(run));
     }
 }
 

@@ -313,7 +313,7 @@ enum exit_code tool_doctor(struct tool *tool)
     if (!nodes || (json_array_size(checks) == 0 && is_incomplete))
         return TOOL_ERROR;
     if (json_array_size(checks) == 0)
-        return tool_complain("nothing was checked: that needs a member of release 0.14 or later");
+        return tool_complain("nothing was checked, because no member has reported yet");
     for (unsigned i = 0; i < tool->arguments.accepted_count; i++) {
         if (!find_check(checks, tool->arguments.accepted[i]))
             tool_complain("warning: --accept %s: there is no such check",

@@ -149,26 +149,14 @@ static enum exit_code call_for_key(struct tool *tool, struct shoal_request reque
     return tool_call(tool, &request, ret_reply);
 }
 
-bool tool_lacks_types(const struct shoal_reply *reply)
-{
-    return reply->method == SHOAL_GET && reply_has_reason(reply, REASON_LACKS_FEATURE) &&
-           strcmp(reply->code, "bad_request") == 0;
-}
-
-/* Asks for the key's type, unless the node is too old for that. */
 static int get_typed(const struct tool *tool, struct shoal_reply *ret_reply)
 {
     const struct shoal_options *options = &tool->arguments.options;
     const struct shoal_bytes bucket = shoal_text(tool->arguments.positional[0]);
     const struct shoal_bytes key = shoal_text(tool->arguments.positional[1]);
 
-    if (!options->head) {
-        const int r = shoal_read(tool->shoal, bucket, key, options, ret_reply);
-
-        if (r || !tool_lacks_types(ret_reply))
-            return r;
-        shoal_reply_fini(ret_reply);
-    }
+    if (!options->head)
+        return shoal_read(tool->shoal, bucket, key, options, ret_reply);
     return shoal_get(tool->shoal, bucket, key, options, ret_reply);
 }
 

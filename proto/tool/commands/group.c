@@ -62,7 +62,7 @@ static enum exit_code list_grouped(struct tool *tool)
 struct fullest {
     json_t *bucket; /* the bucket's name in base64 */
     json_t *rows;   /* the groups, the fullest first */
-    unsigned answers, old_answers;
+    unsigned answers;
 };
 
 /* Each owner reports the same group, and only the report with the highest percentage is kept. If
@@ -96,7 +96,6 @@ static void take_survey(void *owner, const char *node, struct shoal_bytes packed
 
     (void)node;
     fullest->answers++;
-    fullest->old_answers += !json_object_get(answer, "groups");
     JSON_EACH (group, json_object_get(answer, "groups")) {
         if (json_equal(json_object_get(group, "bucket"), fullest->bucket))
             add_group(fullest->rows, group);
@@ -139,8 +138,6 @@ static enum exit_code show_fullest(struct tool *tool, const char *bucket)
         layout);
     if (fullest.answers == 0)
         return tool_complain("no node has answered; see shoal status");
-    if (fullest.old_answers > 0)
-        return tool_complain("nodes before 0.7 name their fullest groups only in their logs");
     if (tool->arguments.json)
         json_print(json_pack("{sO sO}", "fullest", rows, "missing", missing));
     else
@@ -167,11 +164,5 @@ enum exit_code tool_group(struct tool *tool)
         json_print(json_pack("{sbsb}", "grouped", true, "changed", is_new));
     else
         puts(is_new ? "the bucket now has groups" : "the bucket has these groups already");
-    (void)fflush(stdout);
-    if (is_new) {
-        (void)fputs("shoal: note: a backup that includes this bucket needs `shoal` 0.6 or later; "
-                    "an older tool refuses to take it\n",
-                    stderr);
-    }
     return TOOL_OK;
 }

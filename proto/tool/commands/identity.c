@@ -24,15 +24,6 @@ static const json_t *member_named(const json_t *members, const char *name)
     return NULL;
 }
 
-/* Whether the member runs a release before 0.5, which refuses an adopted identity. A member that
- * has not been heard from has no version, and does not count. */
-static bool predates_adoption(const json_t *member)
-{
-    const char *version = json_get_string(member, "version");
-
-    return strncmp(version, "0.", 2) == 0 && version[2] && version[2] < '5' && version[3] == '.';
-}
-
 static enum exit_code check(const struct tool *tool, const json_t *members, const json_t *lost)
 {
     const char *name = json_get_string(lost, "name"), *region = json_get_string(lost, "region");
@@ -46,11 +37,6 @@ static enum exit_code check(const struct tool *tool, const json_t *members, cons
     JSON_EACH (member, members) {
         if (member == lost || !tool_owns_data(member))
             continue;
-        if (predates_adoption(member)) {
-            return tool_complain("%s runs a release before 0.5, which would refuse the new node: "
-                                 "upgrade it first",
-                                 json_get_string(member, "name"));
-        }
         region_answers |= answers(member) && json_has_string(member, "region", region);
     }
     if (region_answers || tool->arguments.force)

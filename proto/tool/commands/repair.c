@@ -35,8 +35,6 @@ static const char *why_silent(const json_t *member)
 {
     if (json_is_object(json_object_get(member, "repair")))
         return NULL;
-    if (json_get_bool(member, "repair_unsupported"))
-        return "runs an older version that cannot compare: upgrade it";
     return json_get_bool(member, "routed_around") ? "is down or cannot be reached"
                                                   : "has not reported yet: it may be starting";
 }

@@ -323,15 +323,14 @@ static void print_sizes(const json_t *status)
     }
 }
 
-/* Returns the number of replicas in all regions together. Nodes before 0.3 have no regions, and
- * give it in the layout. */
+/* Returns the number of replicas in all regions together. */
 static long long most_owners(const json_t *status)
 {
     long long sum = 0;
 
     JSON_EACH (region, json_object_get(status, "regions"))
         sum += json_get_number(region, "copies");
-    return sum ? sum : json_get_number(json_object_get(status, "layout"), "n_max");
+    return sum;
 }
 
 static void print_layout(const json_t *status, bool verbose)
@@ -346,7 +345,6 @@ static void print_layout(const json_t *status, bool verbose)
     }
 }
 
-/* Nodes before 0.11 give no such sums. */
 static void print_repairs(const json_t *repairs)
 {
     const json_t *left_out = json_object_get(repairs, "left_out");
@@ -360,9 +358,7 @@ static void print_repairs(const json_t *repairs)
     printf("  anti-entropy   %lld fetched\n", json_get_number(repairs, "records_fetched"));
     JSON_EACH (member, left_out) {
         printf("%s%s (%s)", member_at ? ", " : "  not counted    ", json_get_string(member, "name"),
-               json_has_string(member, "reason", "old_version")
-                   ? "older version"
-                   : json_get_string(member, "reason"));
+               json_get_string(member, "reason"));
     }
     if (json_array_size(left_out) > 0)
         (void)putchar('\n');
@@ -396,7 +392,7 @@ static void print_status(const struct tool *tool, const json_t *status)
     const json_t *layout = json_object_get(status, "layout");
     json_auto_t *members = region_sorted(json_object_get(status, "members"));
     const bool regions = region_is_shown(members);
-    const json_t *verdict = json_object_get(status, "verdict"); /* nodes before 0.6 give none */
+    const json_t *verdict = json_object_get(status, "verdict");
     char uptime[DURATION_SIZE];
 
     if (verdict)
@@ -425,8 +421,6 @@ static void print_status(const struct tool *tool, const json_t *status)
     region_print_status(status);
     change_print_status(status, members, tool->arguments.verbose);
     print_advice(tool, status);
-    if (!json_get_bool(verdict, "explained"))
-        tool_print_old_alarms(status);
     print_conditions(status);
     if (json_is_object(layout))
         print_repairs(json_object_get(status, "repairs"));

@@ -49,8 +49,7 @@ static int name_keys(struct survey *survey)
     return r;
 }
 
-/* Deletes the survey's keys, and returns how many are left. It uses quorums instead of a
- * consistency level, because a survey that has met a node before 0.7 must clean up too. */
+/* Deletes the survey's keys, and returns how many are left. */
 static unsigned delete_keys_at(struct survey *survey, enum shoal_quorum owners)
 {
     struct shoal *shoal = survey->tool->shoal;

@@ -223,7 +223,7 @@ static void take_read(struct prober *prober, struct survey_key *key,
         key->read_after_us = after_us + MAX(after_us / 5, (uint64_t)PAUSE_US_MIN);
 }
 
-/* Other probes would fail in the same way, for example at a node that is too old for levels. */
+/* Other probes would fail in the same way. */
 static bool ends_survey(const struct shoal_reply *reply)
 {
     return strcmp(reply->code, "unauthorized") == 0 || strcmp(reply->code, "bad_request") == 0 ||

@@ -25,7 +25,7 @@ struct wait {
     unsigned turn;
     uint64_t begun_us, heard_us;
     struct progress progress;
-    bool saw_change, saw_goals, saw_cancel, done;
+    bool saw_change, saw_cancel, done;
     bool keeps_files; /* a node that has left has failed to erase its files */
 };
 
@@ -148,7 +148,6 @@ static const json_t *find_member(const json_t *table, const json_t *name)
 
 static void note_goals(struct wait *wait, const json_t *goals)
 {
-    wait->saw_goals |= goals != NULL; /* A node before 0.3 does not report the goals. */
     JSON_EACH (goal, goals) {
         const json_t *name = json_object_get(goal, "name");
 
@@ -371,8 +370,6 @@ static void print_result(const struct wait *wait)
         printf("partly done after %.1f s: the members have changed, but files remain\n", seconds);
     else if (command == COMMAND_STATUS && !wait->saw_change)
         puts("no change of members is under way");
-    else if (command == COMMAND_STATUS && !wait->saw_goals)
-        printf("the change has ended after %.1f s\n", seconds);
     else if (command == COMMAND_CANCEL || was_cancelled(wait))
         printf("the change is cancelled after %.1f s\n", seconds);
     else if (wait->goal == CHANGE_COMPLETE)

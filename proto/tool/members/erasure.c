@@ -89,10 +89,6 @@ bool erasure_wait(const struct tool *tool, const json_t *members, const char *na
     status = watch(shoal, name, until_us);
     shoal_close(shoal);
     erasure = json_object_get(status, "erasure");
-    if (status && !erasure) {
-        note(not_erased, name, "runs a release before 0.7, and does not erase its files");
-        return true;
-    }
     if (json_is_object(erasure) && json_get_number(erasure, "left_bytes") == 0)
         return true;
     if (!status)

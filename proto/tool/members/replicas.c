@@ -101,8 +101,6 @@ enum exit_code tool_replicas(struct tool *tool)
     if (!status)
         return TOOL_ERROR;
     regions = json_object_get(status, "regions");
-    if (!regions)
-        return tool_complain("this node is too old to change the number of replicas: upgrade it");
     if (json_array_size(regions) == 0)
         return tool_complain("this node is not a member of a cluster yet; shoal status says why");
     region = json_array_size(regions) == 1 ? json_array_get(regions, 0) : NULL;

@@ -262,27 +262,12 @@ static uint32_t wait_left_ms(const struct follower *follower)
     return wait_ms->given && left_ms < WAIT_MS ? (uint32_t)MAX(left_ms, INT64_C(0)) : WAIT_MS;
 }
 
-/* A node of 0.6 refuses the cursors of --from-now as bad, and only the text of its message says
- * why. */
-static bool node_lacks_from_now(const struct follower *follower, const struct shoal_reply *reply)
-{
-    return follower->tool->arguments.from_now &&
-           (bytes_equal(buffer_bytes(&follower->cursor), bytes_of_string(SHOAL_FOLLOW_NOW)) ||
-            strstr(reply->message, "a later version"));
-}
-
 static enum exit_code explain_failure(const struct follower *follower,
                                       const struct shoal_reply *reply)
 {
     const char *path = follower->tool->arguments.cursor_file;
-    const bool is_bad_cursor = reply_has_reason(reply, REASON_BAD_CURSOR);
 
-    if (is_bad_cursor && node_lacks_from_now(follower, reply)) {
-        return tool_complain("--from-now needs Shoal 0.7 on all members, and %s is older; upgrade "
-                             "it, and then repeat this command",
-                             reply->node);
-    }
-    if (is_bad_cursor && path)
+    if (reply_has_reason(reply, REASON_BAD_CURSOR) && path)
         (void)tool_complain("the cursor in %s cannot be used; delete that file to begin anew",
                             path);
     return tool_failed(follower->tool, reply);

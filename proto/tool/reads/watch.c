@@ -62,9 +62,7 @@ static void print_cut_off(void *context, const struct shoal_reply *failure)
     }
 }
 
-/* If a node does not know data types, this sets `*ret_too_old`, and fails without printing a
- * message. */
-static enum exit_code print_changes(struct tool *tool, struct shoal_watch *watch, bool *ret_too_old)
+static enum exit_code print_changes(struct tool *tool, struct shoal_watch *watch)
 {
     const struct integer_flag *wait_ms = &tool->arguments.wait_ms;
 
@@ -80,9 +78,8 @@ static enum exit_code print_changes(struct tool *tool, struct shoal_watch *watch
         }
         if (r)
             return tool_refused(r);
-        *ret_too_old = tool_lacks_types(&reply);
         if (reply.failed)
-            return *ret_too_old ? TOOL_ERROR : tool_failed(tool, &reply);
+            return tool_failed(tool, &reply);
         if (!changed)
             return TOOL_OK;
         print_state(tool, &reply);
@@ -93,7 +90,7 @@ static enum exit_code print_changes(struct tool *tool, struct shoal_watch *watch
     }
 }
 
-static enum exit_code follow(struct tool *tool, uint32_t options, bool *ret_too_old)
+static enum exit_code follow(struct tool *tool, uint32_t options)
 {
     struct shoal_watch_request request = {.bucket = shoal_text(tool->arguments.positional[0]),
                                           .key = shoal_text(tool->arguments.positional[1]),
@@ -106,7 +103,7 @@ static enum exit_code follow(struct tool *tool, uint32_t options, bool *ret_too_
     r = shoal_watch_open(tool->shoal, &request, &watch);
     shoal_watch_on_cut_off(watch, print_cut_off, NULL);
     shoal_watch_cancel_on(watch, terminal_output_fd(), 0);
-    code = r ? tool_refused(r) : print_changes(tool, watch, ret_too_old);
+    code = r ? tool_refused(r) : print_changes(tool, watch);
     shoal_watch_close(watch);
     return code;
 }
@@ -114,12 +111,9 @@ static enum exit_code follow(struct tool *tool, uint32_t options, bool *ret_too_
 enum exit_code tool_watch(struct tool *tool)
 {
     const struct arguments *arguments = &tool->arguments;
-    bool too_old = false;
-    enum exit_code code;
 
     if (arguments->registers &&
         arguments->options.set & (SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R | SHOAL_OPTION_LWW))
         return tool_complain("--consistency, --r and --lww have no meaning for a register");
-    code = follow(tool, arguments->registers ? 0 : SHOAL_OPTION_TYPED, &too_old);
-    return too_old ? follow(tool, 0, &too_old) : code;
+    return follow(tool, arguments->registers ? 0 : SHOAL_OPTION_TYPED);
 }

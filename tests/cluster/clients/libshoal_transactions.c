@@ -213,23 +213,16 @@ static void pipeline(void)
           are_equal(found[1].value, shoal_text("300")));
 }
 
-/* The node lacks transactions at first, and is replaced while this program sleeps. */
-static void upgrade(void)
-{
-    const struct shoal_op op = {.action = SHOAL_OP_DELETE, .bucket = stock, .key = jam};
-
-    CHECK(ends_with(request_of(&op, 1), "refused", -1) && reply.may_apply == 0);
-    CHECK(puts("refused") >= 0 && fflush(stdout) == 0 && getchar() == EOF);
-    CHECK(ends_with(request_of(&op, 1), "", -1));
-}
-
 int main(int argc, const char **argv)
 {
     static const struct {
         const char *name;
         void (*run)(void);
-    } parts[] = {{"shop", shop},     {"fence", fence},       {"sizes", sizes},
-                 {"limits", limits}, {"pipeline", pipeline}, {"upgrade", upgrade}};
+    } parts[] = {{"shop", shop},
+                 {"fence", fence},
+                 {"sizes", sizes},
+                 {"limits", limits},
+                 {"pipeline", pipeline}};
     const struct shoal_config config = {.nodes = argv + 2, .node_count = 1};
     size_t part = 0;
 

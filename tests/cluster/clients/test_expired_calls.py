@@ -95,14 +95,6 @@ def test_each_expired_call_is_reported_once_unless_its_timeout_was_tiny(library)
         assert sum(reports) == expired
 
 
-@pytest.mark.parametrize('library', COMMANDS)
-def test_a_node_that_would_refuse_a_report_gets_none(library):
-    with started(library, takes_reports=False) as (program, reports):
-        program.expire(300)
-        program.work_past_the_report()
-        assert not reports
-
-
 @pytest.mark.parametrize('stall_lasts', [True, False])
 def test_the_blocking_client_reports_the_calls_that_expire_in_its_pool(stall_lasts, monkeypatch):
     """The report goes with the call that holds the pool, or else with a later one."""

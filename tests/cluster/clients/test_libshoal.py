@@ -21,7 +21,6 @@ import pytest
 
 from harness.c_programs import CC, FLAGS, SANITIZE, WRITES_REACH_ALL, run_program
 from harness.certificates import Authority, use_tls
-from harness.client_rules import behind_proxies
 from harness.cluster import SLOW_S, environment, free_port, wait_until, wait_voting
 from harness.proxy import Proxy
 
@@ -184,19 +183,6 @@ def test_transactions(cluster):
     program = installed().compile(HERE / 'libshoal_transactions.c', '-std=c99', *STRICT)
     for part in 'shop', 'fence', 'sizes', 'limits', 'pipeline':
         installed().run(program, part, node.address)
-
-
-def test_a_blocking_program_notices_that_its_node_has_got_transactions(cluster):
-    proxy, = behind_proxies(cluster, 'a')
-    proxy.unlisted = 'register_commit', 'register_snapshot'
-    program = installed().compile(HERE / 'libshoal_transactions.c', '-std=c99', *STRICT)
-    with subprocess.Popen([program, 'upgrade', proxy.address], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                          text=True, env={**environment(), 'LD_LIBRARY_PATH': installed().libraries}) as run:
-        assert run.stdout.readline() == 'refused\n'
-        proxy.node.stop()
-        proxy.unlisted = ()
-        wait_voting([proxy.node.start()])
-        assert (run.communicate()[0], run.returncode) == ('', 0)
 
 
 def test_the_library_is_a_good_neighbour(cluster):

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""No client sends a request to a node before 0.15. A proxy makes a node's `hello` look like that of 0.14."""
+"""No client sends a request to a node before 0.15. A proxy makes a node's `hello` look like that of 0.14.
+
+The tool and the gateway stand for libshoal."""
 import asyncio
 import contextlib
 import types
@@ -8,7 +10,8 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from harness.client_rules import behind_proxies
-from harness.cluster import environment, wait_until
+from harness.cluster import environment, shoal as tool, wait_until
+from harness.gateway import Gateway
 from harness.proxy import Proxy
 from harness.python_client import shoal
 from harness.tokens import start_with_tokens
@@ -70,3 +73,30 @@ def test_an_old_node_among_good_ones_is_avoided(cluster, library):
             assert way(call, 'b', 'k', {}).code == 'ok'
         wait_until('it has tried the old one', lambda: way('put', 'b', 'k', {}) and old.requests)
     assert heard(old) == {'hello'}
+
+
+def test_the_tool_names_an_old_node_and_gives_no_other_advice(cluster):
+    old, good, _ = behind_proxies(cluster)
+    advice = make_old(old)
+    for command in 'get b k', 'status':
+        done = tool(*command.split(), '--node', old.address)
+        assert done.returncode == 2 and done.stderr.strip().endswith(advice), done
+    assert tool('put', 'b', 'k', 'v', '--node', old.address, '--node', good.address).returncode == 0
+    assert heard(old) == {'hello'}
+
+
+def test_the_tool_names_an_old_node_that_asks_for_a_token(cluster):
+    (node,), tokens = start_with_tokens(cluster, 'a')
+    proxy = Proxy(node)
+    advice = make_old(proxy)
+    done = tool('get', 'carts.eu', 'k', '--node', proxy.address, '--token-file', tokens.file('app'))
+    assert done.returncode == 2 and advice in done.stderr, done
+
+
+def test_the_gateway_names_an_old_node(cluster):
+    proxy, = behind_proxies(cluster, 'a')
+    http = Gateway(cluster, [proxy]).start().http()
+    advice = make_old(proxy)
+    proxy.node.stop()  # so that the gateway connects anew
+    proxy.node.start()
+    wait_until('it names the node', lambda: advice in http(None, 'GET', '/v1/keys/b/k').body.decode())

@@ -10,7 +10,7 @@ import pytest
 
 from harness.cluster import TOOL, environment, refused, wait_until, wait_whole
 from harness.exports import contents, export_of, fill, imported, tool
-from harness.proxy import Proxy
+from harness.proxy import DIFFERS, Proxy
 from harness.tokens import start_with_tokens
 
 FULL = ['disk_full', 'make room', {'may_apply': False}]
@@ -208,12 +208,13 @@ def test_only_an_admin_may_pass_the_limits(cluster):
 def test_an_import_leaves_no_refused_key_in_part(cluster):
     node, = cluster.start('a', partitions=16, siblings_max=3)
     proxy = Proxy(node, splits=True)
-    proxy.unknown = ['whole']  # so each value needs a put
     values = [{'value': value} for value in 'xyz']
     node.call('put', 'b', 'old', 'other')
     assert imported(node, export_of(('old', *values)), code=2) == {'refused': 1}
     for fault, fate, left in (FULL, 'refused', 0), (LATE, 'uncertain', 2):
-        Choosy(proxy, 'put', lambda bucket, key, value, _: key == b'new' and value == b'x' and fault)
+        # If a key seems to exist, each of its values needs a put.
+        Choosy(proxy, 'put', lambda bucket, key, value, options:
+               DIFFERS if 'whole' in options else key == b'new' and value == b'x' and fault)
         keys = [(f'{fate}{i}', *values) for i in range(20)]
         report = imported(proxy, export_of(('new', *values), *keys), '--no-route', '--retry-seconds', 0,
                           code=2)

@@ -8,7 +8,7 @@ import pytest
 
 from harness.data_types import LATER, listed, with_types
 from harness.exports import HOUR_MS, export_of, imported, pages, tool
-from harness.proxy import WITHHOLD, Proxy
+from harness.proxy import DIFFERS, WITHHOLD, Proxy
 from harness.tokens import start_with_tokens
 
 HUGE = 2 ** 63 - 1
@@ -124,12 +124,15 @@ def test_an_import_restores_an_export_and_can_be_repeated(cluster):
 
 
 class LosesAnswers:
-    """The faults of a proxy. Of the first changes, it applies those that the list says."""
+    """The faults of a proxy. Of the first changes, it applies those that the list says. It makes an
+    import use changes, by saying that the key exists."""
 
     def __init__(self, proxy, applied):
         self.proxy, self.applied = proxy, applied
 
     def get(self, method):
+        if method == 'put':
+            return DIFFERS
         if method != 'change' or not self.applied:
             return None
         if self.applied.pop(0):
@@ -137,29 +140,13 @@ class LosesAnswers:
         return WITHHOLD
 
 
-class IsOlder:
-    """The faults of a proxy whose node does not know the option `typed`."""
-
-    def __init__(self, proxy):
-        self.proxy = proxy
-
-    def get(self, _):
-        return 'typed' in str(self.proxy.requests[-1]) and ['bad_request', "option 'typed' is unknown", {}]
-
-
-def test_the_tool_copes_with_lost_answers_and_older_nodes(cluster):
+def test_the_tool_copes_with_lost_answers(cluster):
     node, = with_types(cluster.start('a', partitions=16))
     proxy = Proxy(node, splits=True)
-    proxy.unknown = ['whole']
     proxy.faults = LosesAnswers(proxy, [False, True, True])
     windows = [{'count': 0, 'expires_ms': LATER}, {'count': 2, 'expires_ms': LATER + 1}, {'count': 4}]
     assert imported(proxy, file_of(n=['counter', *windows]), '--no-route') == {'stored': 1}
     assert items(node) == {b'n': windows} and proxy.heard('get')[-1][-1]['pr'] == 'all'
-
-    proxy.faults = IsOlder(proxy)
-    assert imported(proxy, export_of(('k', {'value': 'v'})), '--no-route') == {'stored': 1}
-    assert tool(proxy, 'get', 'b', 'k', '--no-route').stdout == 'v'
-    assert 'older version' in tool(proxy, 'set', 'get', 'b', 'k', '--no-route', code=2).stderr
 
 
 def test_only_an_admin_imports_a_set_past_its_limit(cluster):

@@ -337,14 +337,6 @@ def test_a_cluster_without_transactions_is_never_held_or_marked_and_gets_no_warn
     assert {params[0][2] for params in proxy.heard('touched')} == {0}
 
 
-def test_a_node_without_the_method_still_serves_backups(cluster):
-    a, = cluster.start('a', partitions=16)
-    a.call('put', 'b', 'k', 'v')
-    proxy, backups = through_proxy(cluster, a)
-    proxy.faults['touched'] = ['unknown_method', 'no such method', {}]
-    assert backups.take()['keys'] == 1 and backups.json('restore')['unchanged'] == 1
-
-
 def test_a_restore_warns_if_it_can_break_what_transactions_keep_true(cluster):
     def warnings(*flags):
         done = backups.run('restore', *flags)

@@ -172,8 +172,6 @@ def test_what_a_node_reports_reaches_the_caller(cluster):
                     'declare_index': ['refused', 'b is down', {}]}
     assert scan(http, 507, **OPEN, timeout_ms=300)['code'] == 'memory_full'
     http(503, 'PUT', '/v1/indexes/b?field=n')
-    proxy.faults, proxy.unknown = {}, ('query',)
-    assert 'upgrade all nodes' in scan(http, 400, **OPEN)['message']
 
 
 def test_registers_are_followed_with_their_versions(cluster):

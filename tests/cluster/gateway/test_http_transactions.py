@@ -2,15 +2,13 @@
 """Commits and snapshots over HTTP and in the tool, which share their JSON and libshoal."""
 import base64
 import json
-import os
 import pathlib
 from typing import Any
 
 import pytest
 
-from harness import last_release
 from harness.client_rules import behind_proxies
-from harness.cluster import SHOALD, Cluster, Skipped, shoal, wait_until, wait_voting
+from harness.cluster import Cluster, shoal, wait_until
 from harness.gateway import Gateway, uuid7
 from harness.proxy import WITHHOLD, Proxy
 from harness.redis_port import start as start_redis
@@ -259,41 +257,6 @@ def test_a_token_must_allow_every_bucket(cluster: Cluster) -> None:
     done = tool(node, 'snapshot', both, '--token-file', tokens.file('reader'), code=1)
     assert done.stdout == 'carts.a\tk\t0\nother\tk\t0\n'
     http(204, 'POST', '/v1/commit', body(own, item('k', 'sessions.a', put='v')))
-
-
-def test_a_node_that_does_not_list_the_methods_gets_no_transaction(cluster: Cluster) -> None:
-    proxies = behind_proxies(cluster)
-    for proxy in proxies[:2]:
-        proxy.unlisted = 'register_commit', 'register_snapshot'
-    for command, sent in ('commit', body(item('k', put='v'))), ('snapshot', names('k')):
-        assert '0.15' in tool(proxies[0], command, sent, '--no-route', code=2).stderr
-        tool(proxies[0], command, sent, *node_flags(proxies[1:]))
-        assert [bool(proxy.heard(f'register_{command}')) for proxy in proxies] == [False, False, True]
-
-
-@pytest.mark.upgrade
-@pytest.mark.old_releases
-def test_a_commit_is_refused_until_the_last_node_of_0_14_is_upgraded(cluster: Cluster) -> None:
-    tree = last_release.built(os.environ['BUILD'], last_release.V0_14)
-    if not tree:
-        raise Skipped("git's history is missing")
-    nodes = new, _, old = cluster.add_group('abc')
-    old.program = tree / 'build' / last_release.SHOALD
-    for node in nodes:
-        node.start()
-    wait_voting(nodes)
-    http = Gateway(cluster, [old]).start().http()
-    large = body(*(item(str(number), put='v' * 30000) for number in range(100)))
-    for node, words in (old, 'too old'), (new, 'transactions'):
-        error = json.loads(tool(node, 'commit', large, '--no-route', '--json', code=2).stdout)['error']
-        assert (error['code'], error['reason'], error['may_apply']) == ('refused', 'lacks_feature', False)
-        assert words in error['message'], error
-    for command, sent in ('commit', large), ('snapshot', names('k')):
-        assert http(503, 'POST', f'/v1/{command}', sent).json['reason'] == 'lacks_feature'
-    old.stop()
-    old.program = SHOALD
-    old.start()
-    wait_until('the commit succeeds', lambda: http(None, 'POST', '/v1/commit', large).status == 204)
 
 
 def test_a_transaction_may_name_the_keys_of_redis_clients(cluster: Cluster) -> None:

@@ -10,6 +10,8 @@ import msgpack
 from harness.cluster import hide_slowness
 
 WITHHOLD = object()  # the node does not get the request, and the connection breaks
+# The error of an import's put with `whole` if the key has other values.
+DIFFERS = ['conflict', 'the key differs', {'reason': 'differs', 'may_apply': False}]
 
 
 def messages(connection):
@@ -63,7 +65,6 @@ class Proxy:
         self.splits = splits  # each key of a batch is heard, and gets its fault, as a single request
         self.requests = []  # (method, params)
         self.faults = {}  # by method: WITHHOLD, an error, a result (a dict), or bytes to send back
-        self.unknown = ()  # options that are refused, as by an older node
         self.hidden = ()  # keys that are removed from results
         self.edit = None  # a function that may change each result
         self.unlisted = ()  # methods that are removed from the answer to hello
@@ -96,10 +97,7 @@ class Proxy:
                 self.requests.append((method, params))
                 if method.endswith('_many'):
                     batches[msgid] = [each[0] if isinstance(each, list) else each for each in params[1]]
-                unknown = [name for name in self.unknown if params and isinstance(params[-1], dict) and
-                           name in params[-1]]
-                fault = ['bad_request', f"option '{unknown[0]}' is unknown", {'may_apply': False}] \
-                    if unknown else self.faults.get(method)
+                fault = self.faults.get(method)
                 if fault is WITHHOLD:
                     break
                 if isinstance(fault, bytes):

@@ -8,7 +8,6 @@ import signal
 import pytest
 
 from harness.cluster import refused, shoal, wait_until
-from harness.proxy import Proxy
 from harness.tokens import start_with_tokens
 
 pytestmark = pytest.mark.quick
@@ -86,16 +85,6 @@ def test_a_restore_an_import_and_a_load_name_their_buckets_and_mode(cluster):
     assert len(many) == 101 and many[-1] == ('carts.100', 'import merge and further buckets')
     for job in 'x" token=ann', 'x' * 65:
         refused('bad_request', '', node.call, 'announce', 'carts.a', job)
-
-
-def test_a_job_goes_on_with_a_warning_if_the_node_is_too_old_to_log_it(cluster):
-    node, = cluster.start('a', partitions=16)
-    proxy = Proxy(node)
-    proxy.faults['announce'] = ['unknown_method', 'no such method', {}]
-    export = export_of(cluster.directory / 'export', 'bc')
-    done = shoal('import', export, '--no-route', '--node', proxy.address)
-    assert done.returncode == 0 and done.stderr.count('the audit log will not show this job') == 1, done
-    assert node.call('get', 'c', 'k1')['values'] == [b'v']
 
 
 def test_a_signal_names_its_sender_and_each_token_that_it_changes(cluster):

@@ -2,7 +2,6 @@
 """`shoal consistency`: its figures beside the truth, and what it does to a cluster."""
 import contextlib
 import json
-import os
 import re
 import signal
 import subprocess
@@ -10,9 +9,8 @@ import time
 
 import pytest
 
-from harness import last_release
 from harness.admin import ask, metrics, start_with_admin, with_admin
-from harness.cluster import TOOL, TOOL_S, Skipped, environment, shoal, wait_until, wait_voting
+from harness.cluster import TOOL, TOOL_S, environment, shoal, wait_until
 from harness.regions import delaying, found, routed_around
 from harness.tokens import start_with_tokens
 
@@ -151,26 +149,3 @@ def test_it_reads_in_other_regions(cluster):
     assert [pair['missed'] for pair in result['pairs'][3:]] == [None, 0, 0, 0]
     assert not any(pair['read']['p50_us'] or pair['missed_share_below'] for pair in result['pairs'][3:])
     assert result['pairs'][3]['fresh_after_us'] >= 25000, 'no write arrives sooner than the link allows'
-
-
-@pytest.mark.upgrade
-@pytest.mark.old_releases
-def test_a_node_without_levels_is_named_by_the_command_and_by_the_dashboard(cluster):
-    tree = last_release.built(os.environ['BUILD'], last_release.V0_6)
-    if not tree:
-        raise Skipped("git's history with release 0.6 is missing")
-    new, _, old = nodes = with_admin(cluster, 'abc', loops=1)
-    old.program = tree / 'build' / last_release.SHOALD
-    wait_voting([node.start() for node in nodes])
-    done = shoal('consistency', '--node', new.address)
-    assert (done.returncode, done.stdout) == (2, '') and 'too old' in done.stderr, done
-    assert old.address in done.stderr and 'could not be deleted' not in done.stderr, done
-    assert not keys(new)
-
-    def figures(node):
-        return json.loads(ask(node, '/dashboard.json')[1])['cluster']
-
-    wait_until('the old node reads the figures of the new ones', lambda: figures(old)['recent']['nodes'] == 3)
-    wait_until('the new node knows who counts levels', lambda: sorted(
-        each['counts_levels'] for each in figures(new)['figures']) == [False, True, True])
-    wait_until('it shows their writes', lambda: any(row['writes'] for row in figures(new)['levels']))

@@ -15,7 +15,6 @@ import pytest
 from harness.admin import metrics, start_with_admin
 from harness.changes import command, newcomers, repeating
 from harness.cluster import SHOAL, SLOW_S, TOOL_S, environment, shoal, wait_until, wait_whole
-from harness.proxy import Proxy
 from harness.purging import FAST
 from harness.restoring import HOUR_MS, KINDS, content, each_kind, restored, send, started, tool, versions
 from harness.tokens import start_with_tokens
@@ -306,9 +305,6 @@ def test_the_backup_is_chosen_by_time_and_mistakes_are_refused(cluster):
                           ('needs --bucket', '--as', 'c'), ('needs --bucket', '--prefix', 'k'),
                           ('1 to 255', '--bucket', ''), ('1 to 1024', '--bucket', 'b', '--prefix', '')):
         assert words in complaint(node, directory, '--exact', *flags)
-    proxy = Proxy(node, splits=True)
-    proxy.unknown = ['whole']
-    assert 'upgrade all members' in complaint(proxy, directory, '--at', 1, '--exact', '--no-route')
     assert node.call('get', 'b', 'k')['values'] == [b'3']
 
 

@@ -57,17 +57,6 @@ def test_writes_keep_an_expiry_and_a_wrong_clock_changes_none(cluster):
     assert expiry_ms() == first_ms
     for command in 'append k 1', 'set k 1 keepttl', 'incrbyfloat k 1', 'setrange k 1 x':
         assert not isinstance(redis(*command.split()), Error) and expiry_ms() == first_ms
-    # A node before 0.5 lacks `keep_ttl`. A put then aims at a fixed point in its expiry's cell of 32 ms,
-    # so that delays do not add up.
-    old = Proxy(node)
-    old.unknown = ('keep_ttl',)
-    redis = add_gateway(cluster, [old], '--no-route').start().connect()
-    for phase in range(0, 32, 2):
-        assert redis('pexpireat', 'k', at_ms + phase) == 1
-        point_ms, begun = expiry_ms() // 32 * 32 + 8, time.monotonic()
-        assert redis('append', 'k', 'x') > 1
-        took_ms = (time.monotonic() - begun) * 1000
-        assert -3 <= expiry_ms() - point_ms <= took_ms + 3
     assert redis('pexpire', 'k', 50) == 1
     wait_until('the key has expired', lambda: redis('exists', 'k') == 0)
 

@@ -129,10 +129,7 @@ static void add_key(struct link *link, const struct rpc_request *request)
 
 void gather_write(struct client_turn *turn, struct link *link, const struct rpc_request *request)
 {
-    const bool on_register = rpc_method_is(request->method, RPC_ON_REGISTER);
-
-    if (!(on_register ? link->takes_register_batches : link->takes_batches) ||
-        request->value.size + request->options.context.size > VALUE_SIZE_MAX) {
+    if (request->value.size + request->options.context.size > VALUE_SIZE_MAX) {
         dispatch_write(turn, link, request);
         return;
     }

@@ -155,8 +155,8 @@ static void note_not_holder(struct lease *lease, const struct lease_answer *answ
         lease->state = SHOAL_LOCK_LOST;
 }
 
-/* Handles the answer to a get that has waited for the other holder's release. A node before 0.3
- * answers at once, and so is polled. After a failure the lease tries a put, whose outcome shows
+/* Handles the answer to a get that has waited for the other holder's release. An early answer
+ * without a change leads to a pause. After a failure the lease tries a put, whose outcome shows
  * whether further waiting can help. */
 static void take_wait_answer(struct lease *lease, const struct lease_answer *answer,
                              uint64_t now_us)

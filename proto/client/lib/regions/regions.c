@@ -12,8 +12,6 @@ enum {
     UNREADY_ATTEMPTS_MAX = 3,
 };
 
-static const char default_region[] = "default"; /* assumed for nodes that report no region */
-
 /* Returns false if the name is empty, too long, or has control characters, which must not be shown
  * to people. */
 static bool copy_name(char ret_name[static SHOAL_REGION_SIZE], struct bytes name)
@@ -236,9 +234,7 @@ void regions_note_hello(struct client_turn *turn, struct link *link, const msgpa
     struct serving serving;
     bool alone;
 
-    link->tells_region = unpack_name(unpack_find(hello, "region"), endpoint->region);
-    if (!link->tells_region)
-        memcpy(endpoint->region, default_region, sizeof(default_region));
+    (void)unpack_name(unpack_find(hello, "region"), endpoint->region);
     serving = find_serving(hello, endpoint->region);
     link->region_serves = serves(&serving, endpoint->region);
     alone = serving.count == 1 && link->region_serves;
@@ -299,7 +295,7 @@ const char *regions_unreachable_name(const struct client *client)
 
 bool regions_want_addresses(const struct client *client, const struct link *link)
 {
-    return client->routing && link->tells_region && is_chosen(&client->regions) &&
+    return client->routing && is_chosen(&client->regions) &&
            endpoint_of(client, link) - client->endpoints.at != client->regions.probed;
 }
 
@@ -339,7 +335,7 @@ bool regions_note_layout(struct client *client, const struct link *link, struct 
     const msgpack_object *others;
     char own[SHOAL_REGION_SIZE];
 
-    if (!link->tells_region || !unpack(&unpacked, layout, &scan_answer) ||
+    if (!unpack(&unpacked, layout, &scan_answer) ||
         !unpack_name(unpack_find(&unpacked.root, "region"), own))
         return !link->retired;
     others = unpack_find(&unpacked.root, "regions");

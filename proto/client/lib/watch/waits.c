@@ -75,16 +75,14 @@ int waits_add_pending(struct pending_table *table, const struct shoal_watch_requ
     return 0;
 }
 
-void waits_set_options(struct pending *pending, const struct link *link, uint64_t now_us)
+void waits_set_options(struct pending *pending, uint64_t now_us)
 {
     struct rpc_options *options = &pending->request.options;
     const uint64_t from_us = MAX(now_us, pending->wait_until_us);
 
     options->timeout_ms = (uint32_t)((pending->deadline_us - from_us + 999) / 1000);
     options->wait_ms = (uint32_t)((from_us - now_us + 999) / 1000);
-    options->set &= ~(RPC_OPTION_WAIT_MS | RPC_OPTION_VERSION);
-    if (link->knows_waits)
-        options->set |= RPC_OPTION_WAIT_MS | (pending_is_page(pending) ? 0 : RPC_OPTION_VERSION);
+    options->set |= RPC_OPTION_WAIT_MS | (pending_is_page(pending) ? 0 : RPC_OPTION_VERSION);
 }
 
 bool waits_abandon(struct client *client, uint64_t id)

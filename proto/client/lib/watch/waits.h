@@ -17,7 +17,7 @@ MUST_CHECK int waits_add_pending(struct pending_table *table,
                                  struct pending **ret_pending);
 /* Sets the wait and the timeout of the next attempt. It overwrites `timeout_ms`, so call it after
  * that has been set. */
-void waits_set_options(struct pending *pending, const struct link *link, uint64_t now_us);
+void waits_set_options(struct pending *pending, uint64_t now_us);
 /* Cancels a wait whose caller has given up. The request ends within CLIENT_GRACE_US, and its reply
  * is dropped. Returns false if there is no such wait, or if its reply is ready to be taken. */
 bool waits_abandon(struct client *client, uint64_t id);

@@ -80,7 +80,7 @@ void import_prepare(const struct import *import, struct job *job, enum shoal_met
     options.overwrite = false;
     options.set &= quorums | SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_TIMEOUT_MS;
     options.set |= SHOAL_OPTION_LWW;
-    if (method == SHOAL_GET && (!import->untyped || job->key->item_count > 0))
+    if (method == SHOAL_GET)
         options.set |= SHOAL_OPTION_TYPED;
     if (method == SHOAL_PUT)
         options.set |= SHOAL_OPTION_CONTEXT | SHOAL_OPTION_TTL_MS;
@@ -235,8 +235,8 @@ static void pause_job(struct import *import, struct job *job, const struct shoal
 }
 
 /* Whether this failure must stop the whole import. It need not if the key merely exceeds a limit or
- * has the wrong type. Nor need it if a put with `force` is refused, which happens with nodes before
- * 0.3 and with tokens other than the admin's. */
+ * has the wrong type. Nor need it if a put with `force` is refused, which happens with
+ * tokens other than the admin's. */
 static bool stops_import(const struct job *job, const char *code)
 {
     if (job_is(job, JOB_FORCED) &&
@@ -254,10 +254,7 @@ static void take_failure(struct import *import, struct job *job, const struct sh
 
     if (!import->stopped && stops_import(job, reply->code)) {
         import->stopped = true;
-        print_failure(import, job, reply->code,
-                      is_whole(job) && reply_has_reason(reply, REASON_LACKS_FEATURE)
-                          ? "a node is too old for a restore; upgrade all members first"
-                          : reply->message);
+        print_failure(import, job, reply->code, reply->message);
     } else if (!import->stopped) {
         import_print_refusal(import, job, reply->code, reply->message);
     }
@@ -283,22 +280,13 @@ static bool found_damage(const struct shoal_reply *reply)
     return reply->method == SHOAL_GET && reply_has_reason(reply, REASON_LAST_COPY);
 }
 
-static void get_untyped(struct import *import, struct job *job)
-{
-    import->untyped = true;
-    import_prepare(import, job, SHOAL_GET);
-    import_submit(import, job);
-}
-
 static void take_reply(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
     const bool damaged = found_damage(reply);
 
     if (job->key->version && reply->failed && reply->may_apply == 1)
         job->facts |= JOB_IN_DOUBT;
-    if (reply->method == SHOAL_GET && tool_lacks_types(reply) && job->key->item_count == 0)
-        get_untyped(import, job);
-    else if (import_forces_change(import, job, reply))
+    if (import_forces_change(import, job, reply))
         import_submit(import, job);
     else if (!damaged && !import->stopped &&
              retry_repeats(&import->patience, import->tool, reply, &job->failing_us))
@@ -379,7 +367,7 @@ static void begin_plain_key(struct import *import, struct job *job)
     /* The file may have been edited, and a merge can handle only one type. */
     if (!import_restores(import))
         import_arrange(job);
-    if (!import->stepwise && import_begin_whole(import, job))
+    if (import_begin_whole(import, job))
         return;
     job->fate = key->value_count + key->item_count > 0 ? FATE_STORED : FATE_EXPIRED;
     if (job->fate == FATE_EXPIRED)

@@ -5,7 +5,7 @@
  *     jobs.c        begins a job for each key, sends the requests in batches, and repeats them
  *     whole.c       stores a key in one request, a put with `whole`
  *     registers.c   stores a register
- *     values.c      stores plain values one by one: beside other values, or for a node before 0.4
+ *     values.c      stores plain values one by one, beside other values
  *     types.c       does the same for counters, sets and maps, with items.c */
 #pragma once
 
@@ -59,9 +59,6 @@ struct import {
     uint64_t stepped_us;
     struct patience patience;
     struct key_limits limits;
-    /* A node before 0.4 has refused a put with `whole`, so keys are stored step by step. */
-    bool stepwise;
-    bool untyped; /* A node before 0.3 has refused a get that asks for data types. */
 };
 
 /* Begins to store the key, and takes ownership of it. It waits while too many other keys are under

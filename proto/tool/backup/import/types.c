@@ -49,7 +49,7 @@ bool import_take_typed(const struct import *import, struct job *job,
                        const struct shoal_reply *reply)
 {
     struct export_key *key = job->key;
-    /* It stays zero if the key is damaged, or if the node is too old for data types. */
+    /* It stays zero if the key is damaged. */
     struct shoal_typed found = {0};
     const bool absent = !shoal_typed_open(reply, &found) || found.type == SHOAL_TYPE_NONE;
     const bool first = job->written == 0, clears = first && !absent && import_replaces(import);

@@ -148,7 +148,7 @@ void import_take_result(struct import *import, struct job *job, const struct sho
         job->request.options.set |= SHOAL_OPTION_CONTEXT;
         job->request.options.context = shoal_view(job->context.data, job->context.size);
         import_submit(import, job);
-    } else if (relies_on_read(job) && !import->stepwise) {
+    } else if (relies_on_read(job)) {
         import_await_sync(import, job);
     } else {
         import_write_next(import, job);

@@ -122,11 +122,9 @@ void import_await_sync(struct import *import, struct job *job)
     import_submit(import, job);
 }
 
-/* A node that is too old for `whole` cannot be asked to wait. */
 static bool take_sync(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
-    if (reply->failed && strcmp(reply->code, "conflict") != 0 &&
-        !reply_has_reason(reply, REASON_LACKS_FEATURE))
+    if (reply->failed && strcmp(reply->code, "conflict") != 0)
         return false;
     import_write_next(import, job);
     return true;
@@ -176,20 +174,6 @@ static bool force(struct import *import, struct job *job)
     return job_is(job, JOB_FORCED);
 }
 
-/* Goes over to ordinary gets and puts, because a node is too old for `whole`. A newer node may have
- * applied an earlier attempt, and any single owner may have the only copy of its counters. So in
- * that case all owners are read. */
-static void turn_to_steps(struct import *import, struct job *job, const struct shoal_reply *reply)
-{
-    struct shoal_options *options = &job->request.options;
-    const bool in_doubt = reply->may_apply == 1 || options->retry;
-
-    import->stepwise = true;
-    import_begin_steps(import, job);
-    if (in_doubt && job->key->item_count > 0)
-        import_read_all_owners(options);
-}
-
 bool import_take_whole(struct import *import, struct job *job, const struct shoal_reply *reply)
 {
     if (job->step == JOB_SYNCS)
@@ -200,8 +184,6 @@ bool import_take_whole(struct import *import, struct job *job, const struct shoa
         import_end_job(import, job);
     } else if (strcmp(reply->code, "conflict") == 0) {
         take_conflict(import, job, reply);
-    } else if (reply_has_reason(reply, REASON_LACKS_FEATURE) && !import_restores(import)) {
-        turn_to_steps(import, job, reply);
     } else {
         return !job_is(job, JOB_FORCED) &&
                (strcmp(reply->code, "too_large") == 0 ||

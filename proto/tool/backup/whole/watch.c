@@ -41,12 +41,6 @@ static bool take_answer(struct run *run, const struct shoal_reply *reply)
     return true;
 }
 
-/* A node before 0.15 lacks the method, and then its cluster has no transactions. */
-static bool is_from_old_node(int outcome, const struct shoal_reply *reply)
-{
-    return outcome == 0 && reply->failed && strcmp(reply->code, "unknown_method") == 0;
-}
-
 static bool ask(struct run *run, enum touched_hold hold, bool insists)
 {
     struct watch *watch = &run->watch;
@@ -70,7 +64,7 @@ static bool ask(struct run *run, enum touched_hold hold, bool insists)
         return false;
     if (was_lost) /* the answer may have begun a new watch, which the pass knows nothing of */
         watch->state = TOUCHED_LOST;
-    return !insists || is_from_old_node(r, &reply) || run_check_reply(run, r, &reply);
+    return !insists || run_check_reply(run, r, &reply);
 }
 
 bool watch_ask(struct run *run, enum touched_hold hold)

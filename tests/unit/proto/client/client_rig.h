@@ -124,13 +124,26 @@ static inline void answer_bytes(struct fixture *f, uint64_t link, const struct b
     step(f, CLIENT_BYTES, link, buffer_bytes(buffer));
 }
 
+enum { RELEASE_ENTRIES = 2 };
+
+/* Packs the entries that the answer to `hello` has at every supported release. */
+static inline void pack_release(struct buffer *buffer)
+{
+    pack_entry_str(buffer, "region", "default");
+    pack_entry_array(buffer, "methods", 1);
+    pack_str(buffer, "register_commit");
+}
+
 /* Answers a get, and hello, ping, and a put well enough. */
 static inline void answer(struct fixture *f, uint64_t link, uint32_t id)
 {
+    const bool is_hello = f->heard.request.method == RPC_HELLO && f->heard.request.id == id;
     CLEANUP(buffer_fini) struct buffer buffer = {0};
 
     rpc_answer_begin(&buffer, id);
-    pack_map(&buffer, 1);
+    pack_map(&buffer, is_hello ? 1 + RELEASE_ENTRIES : 1);
+    if (is_hello)
+        pack_release(&buffer);
     pack_str(&buffer, "values");
     pack_array(&buffer, 0);
     answer_bytes(f, link, &buffer);
@@ -170,7 +183,8 @@ static inline void answer_hello(struct fixture *f, const char *cluster_id)
 
     assert_int_equal(f->heard.request.method, RPC_HELLO);
     rpc_answer_begin(&buffer, f->heard.request.id);
-    pack_map(&buffer, 2);
+    pack_map(&buffer, 2 + RELEASE_ENTRIES);
+    pack_release(&buffer);
     pack_str(&buffer, "cluster_id");
     pack_str_or_nil(&buffer, cluster_id);
     pack_str(&buffer, "defaults");

@@ -424,11 +424,10 @@ static void test_waits_leave_a_link_ready(void **state)
     const struct shoal_watch_request request = {
         .bucket = {"b", 1}, .key = {"k", 1}, .wait_ms = 9000};
     struct fixture f;
-    const uint64_t link = start_with_one(&f);
     uint64_t id;
 
     (void)state;
-    endpoints_link(&f.client.endpoints, link, &(unsigned){0})->knows_waits = true;
+    (void)start_with_one(&f);
     for (unsigned i = 0; i < ENDPOINT_PIPELINE_MAX + 1; i++) {
         assert_int_equal(client_submit_wait(&f.client, &request, false, f.now_us, &f.effects, &id),
                          0);

@@ -59,23 +59,6 @@ static void test_sends_nothing_to_a_node_outside_its_cluster(void **state)
     }
 }
 
-static void test_checks_an_older_node_by_its_layout(void **state)
-{
-    struct fixture f;
-
-    (void)state;
-    for (unsigned version = 1; version <= 2; version++) {
-        const uint64_t link = start_greeting(&f, own_cluster);
-
-        demand_token(&f, NULL);
-        answer(&f, link, hear(&f)->id);
-        assert_int_equal(hear(&f)->method, RPC_LAYOUT);
-        answer_layout(&f, link, f.heard.request.id, version, NODES);
-        assert_int_equal(hear(&f) != NULL, version == 1);
-        finish(&f);
-    }
-}
-
 static void test_checks_a_node_again_that_had_not_joined(void **state)
 {
     struct fixture f;
@@ -211,7 +194,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_shows_the_token_to_its_own_cluster),
         cmocka_unit_test(test_sends_nothing_to_a_node_outside_its_cluster),
-        cmocka_unit_test(test_checks_an_older_node_by_its_layout),
         cmocka_unit_test(test_checks_a_node_again_that_had_not_joined),
         cmocka_unit_test(test_learns_new_addresses_under_the_same_digest),
         cmocka_unit_test(test_asks_for_addresses_after_a_link_has_failed),

@@ -136,7 +136,6 @@ static void test_watchers_of_a_busy_key_leave_room_for_other_gets(void **state)
 
     (void)state;
     start_busy(&node, 10 << 10);
-    endpoints_link(&node.f.client.endpoints, node.link, &(unsigned){0})->knows_waits = true;
     for (unsigned ms = 0; ms < 20000; ms += 10) {
         if (ms % 50 == 0)
             (void)submit_within(&node.f, get, 1000);
@@ -471,7 +470,7 @@ static void test_drops_a_waiting_request_whose_caller_has_left(void **state)
 }
 
 /* The node's clock shows 9000 at the hello. */
-static void start_with_deadlines(struct fixture *f, bool for_reads)
+static void start_with_deadlines(struct fixture *f)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
 
@@ -479,23 +478,18 @@ static void start_with_deadlines(struct fixture *f, bool for_reads)
     (void)submit_within(f, get, 100);
     step(f, CLIENT_CONNECTED, effect_of(f, CLIENT_DIAL), bytes_of(NULL, 0));
     rpc_answer_begin(&buffer, hear(f)->id);
-    pack_map(&buffer, 2);
+    pack_map(&buffer, 1 + RELEASE_ENTRIES);
+    pack_release(&buffer);
     pack_entry_uint(&buffer, "clock_ms", 9000);
-    pack_str(&buffer, for_reads ? "read_deadlines" : "other");
-    pack_bool(&buffer, true);
     answer_bytes(f, f->heard.link, &buffer);
 }
 
-static void test_a_read_has_a_deadline_if_the_node_takes_it(void **state)
+static void test_a_read_has_a_deadline(void **state)
 {
     struct fixture f;
 
     (void)state;
-    start_with_deadlines(&f, false);
-    assert_int_equal(hear(&f)->options.set, RPC_OPTION_TIMEOUT_MS);
-    finish(&f);
-
-    start_with_deadlines(&f, true);
+    start_with_deadlines(&f);
     assert_int_equal(hear(&f)->options.deadline_ms, 9100);
     wait_us(&f, 100 * MS);
     answer_error(&f, f.heard.link, f.heard.request.id, RPC_NOT_READY);
@@ -542,7 +536,7 @@ int main(void)
         cmocka_unit_test(test_a_full_link_gets_no_call_that_has_ended_but_a_renewal),
         cmocka_unit_test(test_a_node_that_reads_a_large_value_slowly_is_not_silent),
         cmocka_unit_test(test_drops_a_waiting_request_whose_caller_has_left),
-        cmocka_unit_test(test_a_read_has_a_deadline_if_the_node_takes_it),
+        cmocka_unit_test(test_a_read_has_a_deadline),
         cmocka_unit_test(test_a_tls_handshake_outlasts_the_requests_that_wait_for_it),
     };
 

@@ -35,7 +35,9 @@ static void pack_hello(const struct world *w, unsigned region, struct buffer *ou
 
     for (unsigned i = 0; i < REGIONS; i++)
         serving += w->health[i] != LEAVING;
-    pack_map(out, 3);
+    pack_map(out, 4);
+    pack_entry_array(out, "methods", 1);
+    pack_str(out, "register_commit");
     pack_entry_str(out, "cluster_id", own_cluster);
     pack_entry_str(out, "region", region_names[region]);
     pack_entry_array(out, "regions", serving);

@@ -268,15 +268,14 @@ static void assert_reason(enum rpc_error error, const char *message, enum rpc_re
     shoal_reply_fini(&reply);
 }
 
-static void test_the_message_gives_the_reason_only_if_the_node_names_none(void **state)
+static void test_the_message_never_gives_the_reason(void **state)
 {
-    const char *old = "a damaged record may be the last copy of this key";
+    const char *words = "a damaged record may be the last copy of this key";
 
     (void)state;
     assert_reason(RPC_INCOMPLETE, "other words", REASON_LAST_COPY, "last_copy_damaged");
-    assert_reason(RPC_INCOMPLETE, old, REASON_DAMAGED, "damaged");
-    assert_reason(RPC_INCOMPLETE, old, REASON_NONE, "last_copy_damaged");
-    assert_reason(RPC_TIMEOUT, old, REASON_NONE, "");
+    assert_reason(RPC_INCOMPLETE, words, REASON_DAMAGED, "damaged");
+    assert_reason(RPC_INCOMPLETE, words, REASON_NONE, "");
     assert_reason(RPC_REFUSED, "", REASON_NONE, "");
 }
 
@@ -307,7 +306,7 @@ int main(void)
         cmocka_unit_test(test_says_whom_a_request_considered),
         cmocka_unit_test(test_a_message_cannot_move_the_cursor),
         cmocka_unit_test(test_a_code_that_is_too_long_is_cut),
-        cmocka_unit_test(test_the_message_gives_the_reason_only_if_the_node_names_none),
+        cmocka_unit_test(test_the_message_never_gives_the_reason),
         cmocka_unit_test(test_a_finished_reply_can_be_finished_again),
     };
 

@@ -38,7 +38,8 @@ static void answer_number(struct fixture *f, uint32_t id, const char *key, uint6
     CLEANUP(buffer_fini) struct buffer buffer = {0};
 
     rpc_answer_begin(&buffer, id);
-    pack_map(&buffer, 1);
+    pack_map(&buffer, 1 + RELEASE_ENTRIES);
+    pack_release(&buffer);
     pack_str(&buffer, key);
     pack_uint(&buffer, value);
     answer_bytes(f, f->heard.link, &buffer);
@@ -279,55 +280,6 @@ static void test_some_overwrites_are_left_to_the_node(void **state)
     finish(&f);
 }
 
-/* The node's `hello` has a general `dw`, and gives the bucket this one option. */
-static void start_with_section(struct fixture *f, unsigned general_dw, const char *option,
-                               unsigned number)
-{
-    CLEANUP(buffer_fini) struct buffer buffer = {0};
-
-    start(f, 1, false);
-    (void)submit(f, SHOAL_PING, "");
-    step(f, CLIENT_CONNECTED, effect_of(f, CLIENT_DIAL), bytes_of(NULL, 0));
-    rpc_answer_begin(&buffer, hear(f)->id);
-    pack_map(&buffer, 1);
-    pack_entry_map(&buffer, "defaults", 2);
-    pack_entry_map(&buffer, "options", 2);
-    pack_entry_uint(&buffer, "dw", general_dw);
-    pack_entry_uint(&buffer, "pw", 2);
-    pack_entry_map(&buffer, "buckets", 1);
-    pack_entry_map(&buffer, "b", 2);
-    pack_str(&buffer, "consistency");
-    pack_str(&buffer, "local_quorum");
-    pack_entry_uint(&buffer, option, number);
-    answer_bytes(f, f->heard.link, &buffer);
-    while (hear(f))
-        answer(f, f->heard.link, f->heard.request.id);
-}
-
-static void test_only_a_buckets_own_write_quorum_ends_a_drop_in_doubt(void **state)
-{
-    static const struct {
-        unsigned general_dw;
-        const char *option;
-        unsigned number;
-        bool repeats;
-    } cases[] = {{1, "ttl_ms", 9, true}, {1, "dw", 0, true},  {2, "dw", 2, true}, /* as in 0.15 */
-                 {0, "dw", 1, false},    {1, "dw", 3, false}, {1, "w", 3, false}};
-    struct fixture f;
-
-    (void)state;
-    for (unsigned i = 0; i < 2 * ARRAY_SIZE(cases); i++) {
-        typeof(cases[0]) *row = &cases[i / 2];
-
-        start_with_section(&f, row->general_dw, row->option, row->number);
-        f.client.level = i % 2 ? CONSISTENCY_SLOPPY_QUORUM : CONSISTENCY_NONE;
-        (void)submit(&f, SHOAL_DROP, "k");
-        refuse_next(&f, RPC_UNKNOWN, 1);
-        assert_int_equal(client_under_way(&f.client), row->repeats);
-        finish(&f);
-    }
-}
-
 /* The node's clock shows 9000 at the hello, whose answer is read `delay_us` later. */
 static void start_with_clock(struct fixture *f, uint64_t delay_us)
 {
@@ -404,7 +356,6 @@ int main(void)
         cmocka_unit_test(test_a_delete_that_read_nothing_is_not_sent),
         cmocka_unit_test(test_an_impossible_quorum_is_an_error_even_with_nothing_to_delete),
         cmocka_unit_test(test_some_overwrites_are_left_to_the_node),
-        cmocka_unit_test(test_only_a_buckets_own_write_quorum_ends_a_drop_in_doubt),
         cmocka_unit_test(test_a_write_has_a_deadline_if_the_node_told_its_clock),
         cmocka_unit_test(test_asks_for_the_clock_again_after_the_caller_has_slept),
         cmocka_unit_test(test_passes_the_highest_timestamp_on),
