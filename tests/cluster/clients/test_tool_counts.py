@@ -8,9 +8,12 @@ import subprocess
 
 import pytest
 
+from harness.client_rules import behind_proxies
 from harness.cluster import TOOL, environment, refused, wait_until, wait_whole
 from harness.exports import contents, export_of, fill, imported, tool
+from harness.node_client import NodeClient
 from harness.proxy import DIFFERS, Proxy
+from harness.python_client import shoal
 from harness.tokens import start_with_tokens
 
 FULL = ['disk_full', 'make room', {'may_apply': False}]
@@ -129,6 +132,21 @@ def test_drop_says_at_least_if_an_answer_was_lost(cluster):
     Choosy(proxy, 'drop', lambda _, options: LATE if options.get('cursor') else None)
     report = json.loads(tool(proxy, 'drop', 'b', '--no-route', '--json', '--retry-seconds', 0, code=2).stdout)
     assert report['dropped'] == 1200 - count(node) > 0 and report['at_least'] and report['error'], report
+
+
+@pytest.mark.parametrize('options', [{'w': 'all'}, {'dw': 1}])
+def test_a_drop_in_doubt_is_repeated_whatever_its_quorum(cluster, options):
+    proxy, = behind_proxies(cluster, 'a')
+    node = proxy.node
+    with shoal.Client(proxy.address) as python, NodeClient(proxy.address) as node_js:
+        flags = [f'--{name}={value}' for name, value in options.items()]
+        for drop in (lambda: python.drop('b', **options), lambda: node_js.drop('b', **options),
+                     lambda: tool(proxy, 'drop', 'b', '--no-route', '--retry-seconds', 0, *flags)):
+            fill(node, 3)
+            faults = [['unknown', 'lost', {'may_apply': True}]]
+            Choosy(proxy, 'drop', lambda *_: faults and faults.pop())
+            drop()
+            assert not faults and count(node) == 0
 
 
 def test_drop_deletes_before_it_lists_anything(cluster):
