@@ -138,7 +138,7 @@ def test_mistakes_are_refused(cluster):
             ('''scan b --where '{"n": null}' ''', 'missing'), ('scan b --where {} --where {}', 'once'),
             ('scan b --order-by n --above 1 --above 2', 'once'), ('scan b' + ' --missing n' * 4, 'often'),
             ('scan b --cursor x', 'needs --where'), ('scan b --print-cursor', 'needs --where'),
-            ("scan b --order-by n --prefix ''", 'mean keys'), ('scan b --order-by n --after a', 'mean keys'),
+            ("scan b --order-by n --prefix a", 'mean keys'), ('scan b --order-by n --after a', 'mean keys'),
             ('scan b --order-by n --before z', 'mean keys'), ('drop b --where {}', 'no meaning'),
             ("index ''", 'empty'), ("index '' n", 'empty'), ("index b ''", 'field'),
             ('index drop b n', 'no verb'), ('index create b n', 'no verb'), ('index list', 'no verb'),

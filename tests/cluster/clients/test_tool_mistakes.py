@@ -65,18 +65,19 @@ def test_keys_values_and_names_may_still_look_like_flags(cluster, tool):
     assert tool('register add b n -3 --min -5').stdout == '-3\n'
 
 
-def test_an_empty_value_that_lifts_a_limit_is_refused_or_warned_of(tool):
+def test_an_empty_value_that_lifts_a_limit_is_refused(tool):
     tool('put b k v')
-    for line in 'list b --prefix', 'scan b --prefix', 'export b --prefix', \
-            'follow b --wait-ms 0 --prefix', 'list b --region':
-        done = tool(f'{line} ""')
-        assert f'warning: {line.split()[-1]} is empty' in done.stderr and 'k' in done.stdout, done
-    assert not tool('scan b --after ""').stderr  # A loop over pages begins like this.
-    assert 'warning' not in tool('drop b --prefix ""', code=2).stderr
-    assert 'authorities are trusted' in tool('get b k --ca-file ""', code=2).stderr
-    said = tool(f'gateway --http 127.0.0.1:{free_port()} --serve-certificate-file "" '
-                '--serve-client-ca-file ""', code=2).stderr
-    assert '--serve-certificate-file is empty' in said and 'clients need no certificate' in said
+    gateway = f'gateway --http 127.0.0.1:{free_port()}'
+    for line in ('list b --prefix', 'scan b --prefix', 'export b --prefix',
+                 'drop b --prefix', 'follow b --wait-ms 0 --prefix', 'list b --region', 'get b k --ca-file',
+                 f'{gateway} --serve-client-ca-file'):
+        done = tool(f'{line} ""', code=2)
+        assert f'shoal: {line.split()[-1]} is empty' in done.stderr and not done.stdout, done
+    said = tool(f'{gateway} --serve-certificate-file ""', code=2).stderr
+    assert '--serve-certificate-file is empty' in said
+    for line in 'scan b --after ""', 'scan b --reverse --before ""':  # A loop over pages begins like this.
+        done = tool(line)
+        assert (done.stdout, done.stderr) == ('k\n', '')
 
 
 def test_a_unix_time_as_a_ttl_is_refused(tool):

@@ -303,7 +303,7 @@ def test_the_backup_is_chosen_by_time_and_mistakes_are_refused(cluster):
     for words, *flags in (('had ended by', '--at', '1d'), ('--at takes', '--at', 'noon'),
                           ('no backup 4', '--at', 4),
                           ('needs --bucket', '--as', 'c'), ('needs --bucket', '--prefix', 'k'),
-                          ('1 to 255', '--bucket', ''), ('1 to 1024', '--bucket', 'b', '--prefix', '')):
+                          ('1 to 255', '--bucket', ''), ('is empty', '--bucket', 'b', '--prefix', '')):
         assert words in complaint(node, directory, '--exact', *flags)
     assert node.call('get', 'b', 'k')['values'] == [b'3']
 
