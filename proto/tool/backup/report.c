@@ -50,7 +50,7 @@ static json_t *json_of_names(const struct backup_name *names, unsigned count)
     return array;
 }
 
-json_t *backup_json(const struct manifest *manifest)
+json_t *backup_json(const struct manifest *manifest, unsigned marks)
 {
     const struct backup_info *info = &manifest->info;
     const struct backup_scope *scope = &info->scope;
@@ -58,8 +58,8 @@ json_t *backup_json(const struct manifest *manifest)
     return json_pack("{s:I, s:I, s:I, s:s, s:I, s:I, s:I, s:o, s:o, s:b}", "number",
                      (json_int_t)info->number, "begun_ms", (json_int_t)info->begun_ms, "ended_ms",
                      (json_int_t)info->ended_ms, "cluster_id", info->cluster_id, "keys",
-                     (json_int_t)info->keys, "damaged", (json_int_t)info->damaged, "bytes",
-                     (json_int_t)manifest_bytes(manifest), "buckets",
+                     (json_int_t)info->keys, "damaged", (json_int_t)(info->damaged - marks),
+                     "bytes", (json_int_t)manifest_bytes(manifest), "buckets",
                      json_of_names(scope->buckets, scope->bucket_count), "bucket_prefixes",
                      json_of_names(scope->prefixes, scope->prefix_count), "shrunk",
                      (info->generation & GENERATION_SHRUNK) != 0);

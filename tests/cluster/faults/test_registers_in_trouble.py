@@ -91,7 +91,7 @@ def test_exports_and_backups_say_that_they_may_lack_registers(cluster):
     assert json.loads(exact.stdout)['may_lack_registers']
     for _ in range(2):
         taken = backups.take('--retry-seconds', '0', code=3)
-        assert (taken['keys'], taken['damaged'], taken['may_lack_registers']) == (1, 1, True)
+        assert (taken['keys'], taken['damaged'], taken['may_lack_registers']) == (1, 0, True)
     assert backups.numbers('--keep', '1') == [1, 3]
     listed = backups.run('backups', '--verify')
     assert listed.returncode == 0 and listed.stdout.count('(may lack registers)') == 1, listed
