@@ -2,10 +2,7 @@
 
 package shoal
 
-import (
-	"context"
-	"strings"
-)
+import "context"
 
 var methodGroup = &method{name: "group", keyless: true, needsAll: true}
 
@@ -30,7 +27,7 @@ func (c *Client) DeclareGroups(ctx context.Context, bucket, separator string) er
 		_, err = r.repeatUntil(methodGroup, "grouped")
 	}
 	// This refusal comes when the members have given the declaration up. After any other, it may go on.
-	if err != nil && err.Code == "refused" && strings.HasPrefix(err.Message, "only an empty bucket") {
+	if err != nil && err.detail("reason") == "not_empty" {
 		err = err.applying(false)
 	}
 	return r.finish(err)

@@ -249,41 +249,21 @@ bool hint_at_empty_result(const struct tool *tool, struct shoal_bytes query)
     return true;
 }
 
-/* Reads the literal that `*text` begins with, and the comma behind it. */
-static bool take_literal(const char **text, char *ret_name)
-{
-    const char *at = *text;
-
-    if (*at++ != '\'')
-        return false;
-    for (; *at && *at != '\''; at++) {
-        at += at[0] == '\\' && at[1];
-        *ret_name++ = *at;
-    }
-    *ret_name = '\0';
-    if (!*at++)
-        return false;
-    *text = at + strspn(at, ", ");
-    return true;
-}
-
 void hint_at_declaration(const struct tool *tool, const struct shoal_reply *refusal)
 {
-    static const char call[] = "needs declare_index(";
-    const char *text = strstr(refusal->message, call);
-    char names[1 + INDEX_FIELDS_MAX][RPC_MESSAGE_SIZE_MAX];
-    const char *words[ARRAY_SIZE(names)];
-    unsigned count = 0;
+    json_auto_t *details = json_of_packed(refusal->result);
+    const json_t *fields = json_object_get(details, "fields");
+    const char *words[1 + INDEX_FIELDS_MAX] = {tool->arguments.positional[0]};
+    unsigned count = 1;
 
-    if (!text || strlen(text) >= sizeof(names[0]) || !reply_has_reason(refusal, REASON_NO_INDEX) ||
-        tool->arguments.json)
+    if (!reply_has_reason(refusal, REASON_NO_INDEX) || tool->arguments.json ||
+        json_array_size(fields) == 0 || json_array_size(fields) > INDEX_FIELDS_MAX)
         return;
-    for (text += strlen(call); count < ARRAY_SIZE(names) && take_literal(&text, names[count]);
-         count++)
-        words[count] = names[count];
-    if (*text != ')') /* The message was cut off. */
-        return;
-    words[0] = tool->arguments.positional[0]; /* The node replaces bytes that are not text. */
+    JSON_EACH (field, fields) {
+        if (!json_is_string(field))
+            return;
+        words[count++] = json_string_value(field);
+    }
     (void)fputs("shoal: for this query, if no name is misspelt: ", stderr);
     tool_write_command(stderr, &tool->arguments, "index", words, count);
     (void)fputc('\n', stderr);

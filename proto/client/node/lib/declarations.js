@@ -10,7 +10,6 @@ import { protocolOptions, toBytes } from './options.js';
 /** @import { Request } from './request.js' */
 
 const POLL_MS = 50;
-const NOT_EMPTY = 'only an empty bucket'; // This refusal comes when the members have given the groups up.
 const TIMEOUT_MS = 60_000;
 const FIELDS_BYTES_MAX = 16384; // Nodes name their lower limit, but close the connection at a huge request.
 /** For each method: the field of its answer that tells its end, and what the members must confirm. */
@@ -51,10 +50,11 @@ export async function declare(newRequest, method, bucket, subject, given) {
     } catch (cause) {
       const error = asShoalError(cause);
       lacksAnswer ||= request.wasSent && Boolean(request.failedAt);
-      if (error.code === 'overloaded' && now() < until) continue; // A node before 0.8 takes one declaration at a time.
+      if (error.code === 'overloaded' && now() < until) continue;
       // A change that has begun may end later, such as when a member is back.
       lacksAnswer ||= request.wasSent && (error.code === 'closed' || isTemporary(error));
-      error.mayApply = (hasChanged || lacksAnswer) && !error.message.startsWith(NOT_EMPTY);
+      const isGivenUp = error.details.reason === 'not_empty';
+      error.mayApply = (hasChanged || lacksAnswer) && !isGivenUp;
       throw Object.assign(error, { bucket: String(name) });
     }
   }

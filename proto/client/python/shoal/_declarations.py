@@ -15,7 +15,6 @@ from ._types import Answer, Data, Index
 _POLL_S = 0.05
 _TIMEOUT_MS = 60000
 _FIELDS_BYTES_MAX = 16384  # Nodes name their lower limit, but close the connection at a huge request.
-_NOT_EMPTY = 'only an empty bucket'  # This refusal comes when the members have given the groups up.
 # For each method: the field of its answer that tells its end, and what the members must confirm.
 _GOALS = {'group': ('grouped', 'the bucket is empty'), 'declare_index': ('declared', 'they have the index'),
           'drop_index': ('dropped', 'the index is dropped')}
@@ -35,7 +34,7 @@ class _DeclarationRequest(Request):
         return self.method, (*self.call[1], {'timeout_ms': self._left_ms(now)})
 
     def repeats(self, node: Node, error: ShoalError, now: float) -> bool:
-        return error.code not in ('refused', 'unknown_method') and super().repeats(node, error, now)
+        return error.code != 'refused' and super().repeats(node, error, now)
 
     def ask(self, bucket: bytes | None, params: tuple[object, ...],
             read: Callable[[Answer], object]) -> Plan[list[object]]:
@@ -67,12 +66,13 @@ def _repeat(client: BaseClient, method: str, bucket: Data, subject: object,
             if now() >= until:
                 raise error_of('timeout', f'the members have not confirmed within {limit_ms} ms that {goal}; '
                                           'look at `shoal status`, and then repeat this call')
-        except ShoalError as error:  # A node before 0.8 takes one declaration at a time.
+        except ShoalError as error:
             lacks_answer |= request.repeated > 0
             if error.code != 'overloaded' or now() >= until:
                 # A change that has begun may end later, such as when a member is back.
                 lacks_answer |= request.node is not None and (error.code == 'closed' or is_temporary(error))
-                error.may_apply = (has_changed or lacks_answer) and not error.message.startswith(_NOT_EMPTY)
+                is_given_up = error.details.get('reason') == 'not_empty'
+                error.may_apply = (has_changed or lacks_answer) and not is_given_up
                 raise
         yield _POLL_S
         request = _request(client, method, timeout_ms)
