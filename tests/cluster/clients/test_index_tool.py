@@ -85,7 +85,7 @@ def test_queries_and_their_cursors(cluster):
         return ''.join(tool(node, f'scan b {flags}').stdout.split())
 
     node, = cluster.start('a')
-    assert 'shoal index BUCKET' in tool(node, 'scan b --order-by status', code=2).stderr
+    assert 'shoal index b status' in tool(node, 'scan b --order-by status', code=2).stderr
     tool(node, 'index b status n')
     store(node, 'b', **{key: {'status': 'open', 'n': n} for key, n in zip('abcde', [3, -1, 2, 'xy', 'z'])},
           f={'n': 1}, g={'status': 2 ** 64 - 1}, h={'status': 2 ** 64 - 2})

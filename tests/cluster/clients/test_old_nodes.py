@@ -1,17 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """No client sends a request to a node before 0.15. A proxy makes a node's `hello` look like that of 0.14.
 
-The tool and the gateway stand for libshoal."""
+The tool and the gateway stand for libshoal. The last tests are about two errors of which 0.15 tells less."""
 import asyncio
 import contextlib
+import re
 import types
 from collections.abc import Callable, Iterator
 
 import pytest
 
-from harness.client_rules import behind_proxies
+from harness.client_rules import behind_proxies, fails
 from harness.cluster import environment, shoal as tool, wait_until
 from harness.gateway import Gateway
+from harness.node_client import NodeClient
 from harness.proxy import Proxy
 from harness.python_client import shoal
 from harness.tokens import start_with_tokens
@@ -100,3 +102,27 @@ def test_the_gateway_names_an_old_node(cluster):
     proxy.node.stop()  # so that the gateway connects anew
     proxy.node.start()
     wait_until('it names the node', lambda: advice in http(None, 'GET', '/v1/keys/b/k').body.decode())
+
+
+@pytest.mark.parametrize('connect', [shoal.Client, pytest.param(NodeClient, marks=pytest.mark.slow)])
+def test_only_the_reason_rules_out_that_a_begun_declaration_applies(cluster, connect):
+    class BeginsAndRefuses:
+        def get(self, method: str) -> object:
+            return answers.pop(0) if method == 'group' else None
+
+    proxy, = behind_proxies(cluster, 'a')
+    proxy.faults = BeginsAndRefuses()
+    with connect(proxy.address) as db:
+        for words, details in ('only an empty bucket', {}), ('other words', {'reason': 'not_empty'}):
+            answers = [{'grouped': False}, ['refused', words, details]]
+            assert fails('Unavailable', words, db.declare_groups, 'b', '/').may_apply == (not details)
+
+
+def test_only_the_detail_leads_to_the_command_for_a_missing_index(cluster):
+    proxy, = behind_proxies(cluster, 'a')
+    words = "it needs declare_index('b', 'n')"
+    for details, commands in ({}, []), ({'fields': ['m', 'n']}, ['b m n']):
+        proxy.faults['scan'] = ['bad_request', words, {'reason': 'no_index', **details}]
+        done = tool('scan', 'b', '--order-by', 'n', '--node', proxy.address)
+        assert done.returncode == 2 and words in done.stderr, done
+        assert re.findall(r'shoal index.* (b .*)', done.stderr) == commands, done
