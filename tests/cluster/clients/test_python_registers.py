@@ -49,15 +49,9 @@ def check_calls(registers, b):
 
     done = registers.modify(b, 'm', lambda old: old or '', ttl_ms=HOUR_MS)
     assert done.value == b'' and expires_in(registers.get(b, 'm'), HOUR_MS)
-    with warnings.catch_warnings(record=True) as warned:
-        warnings.simplefilter('always', RuntimeWarning)
-        assert registers.modify(b, 'm', lambda old: shoal.DELETE).version > done.version
-        for absent in None, shoal.DELETE:
-            assert registers.modify(b, 'm', lambda old, result=absent: result) == shoal.Register(None, 0)
-        assert not [each for each in warned if each.category is RuntimeWarning]
-        registers.put(b, 'm', 'v')
-        assert registers.modify(b, 'm', lambda old: None).value is registers.get(b, 'm').value is None
-    assert any('shoal.DELETE' in str(each.message) for each in warned)
+    assert registers.modify(b, 'm', lambda old: shoal.DELETE).version > done.version
+    for absent in None, shoal.DELETE:
+        assert registers.modify(b, 'm', lambda old, result=absent: result) == shoal.Register(None, 0)
     fails('ZeroDivisionError', '', registers.modify, b, 'm', lambda old: 1 / 0)
 
 
@@ -95,7 +89,7 @@ def test_both_clients_have_all_calls(cluster):
         runner.run(other.close())
 
         def disturbed(_):
-            return str(db.registers.add('b', 'k').value - 1)
+            return str(node.call('register_add', 'b', 'k', 1)['value'] - 1)
         fails('Timeout', '', db.registers.modify, 'b', 'k', disturbed, timeout_ms=200)
 
 
@@ -388,7 +382,7 @@ def test_the_contenders_of_one_client_take_turns(cluster):
 
     tasks = shoal.AsyncClient(node.address, on_request=reports.append)
     with shoal.Client(node.address, on_request=reports.append) as threads, \
-            ThreadPoolExecutor(50) as pool, mock.patch('shoal._async.STALL_S', SLOW_S):
+            ThreadPoolExecutor(50) as pool, mock.patch('shoal._update.STALL_S', SLOW_S):
         asyncio.run(main())
         for work in (hold_in_thread, lambda _: threads.update('b', 'k', increased),
                      lambda _: threads.registers.modify('b', 'k', lambda old: str(int(old) + 1))):
@@ -397,11 +391,10 @@ def test_the_contenders_of_one_client_take_turns(cluster):
         assert threads.registers.get('b', 'k').value == b'100'
 
         def overtaken(old):
-            if old is None:  # neither a nested call nor another thread waits for this function to return
-                threads.registers.modify('b', 'slow', lambda _: 'nested')
-                pool.submit(threads.registers.modify, 'b', 'slow', lambda old: old + b' other').result()
+            if old is None:  # another thread does not wait for this function to return
+                pool.submit(threads.registers.modify, 'b', 'slow', lambda _: 'other').result()
             return (old or b'') + b' last'
-        assert threads.registers.modify('b', 'slow', overtaken).value == b'nested other last'
+        assert threads.registers.modify('b', 'slow', overtaken).value == b'other last'
         node.kill()
         waiters = [pool.submit(hold_in_thread, 0) for _ in range(50)]
         assert all(isinstance(each.exception(), shoal.Unavailable) for each in waiters)

@@ -3,22 +3,25 @@
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
-from ._batches.many import put_rows
+from ._batches.many import key_names, put_rows, several
+from ._codec import decode, encode
 from ._data_types import convert_fields
 from ._drop import ALL
-from ._errors import ShoalError, warn
+from ._errors import ShoalError
 from ._following.changes import ChangeBatch
 from ._following.follower import Follower, Known
 from ._levels import join_defaults
 from ._options import KNOWN, Options, check_options, to_bytes
 from ._query import check_codec
 from ._registers.bucket import AsyncBucketRegisters, BucketRegisters
-from ._types import (AddOptions, ChangedMap, ChangeOptions, Data, DecodedTypedRead, DeleteOptions, Deletes,
-                     DropOptions, Entry, Fields, FollowOptions, GetManyOptions, GetOptions, Index,
-                     ListOptions, Names, PutManyOptions, PutOptions, Puts, Read, ScanOptions, Typed,
-                     TypedReadOptions, TypedValue, UpdateOptions, WatchOptions, WriteOptions, Written)
+from ._types import (DELETE, AddOptions, ChangedMap, ChangeOptions, Data, DecodedTypedRead, Delete,
+                     DeleteOptions, Deletes, DropOptions, Entry, Fields, FollowOptions, GetManyOptions,
+                     GetOptions, Index, ListOptions, Names, PutManyOptions, PutOptions, Puts, Read,
+                     ScanOptions, Typed, TypedReadOptions, TypedValue, UpdateOptions, WatchOptions,
+                     WriteOptions, Written)
 from ._typing import Unpack
 from ._watch import map_async
 
@@ -94,58 +97,63 @@ class _Handle:
         return join_defaults(defaults, checked)
 
     def _encode(self, value: Any) -> Data:
-        return self._codec.dumps(value) if self._codec else cast(Data, value)
+        return encode(self._codec, value)
 
-    def _decode(self, values: list[bytes]) -> list[Any]:
-        return [self._codec.loads(value) for value in values] if self._codec else values
+    def _decode(self, key: Data, values: list[bytes], wrote: bool = False) -> list[Any]:
+        codec = self._codec
+        return [decode(codec, self.name, key, each, wrote) for each in values] if codec else values
 
-    def _read(self, read: Read) -> DecodedRead:
-        return DecodedRead(self._decode(read.values), read.context, sizes=read.sizes, explain=read.explain,
-                           regions=read.regions, owners=read.owners, fallbacks=read.fallbacks)
+    def _read(self, key: Data, read: Read) -> DecodedRead:
+        return DecodedRead(self._decode(key, read.values), read.context, sizes=read.sizes,
+                           explain=read.explain, regions=read.regions, owners=read.owners,
+                           fallbacks=read.fallbacks)
 
-    def _written(self, done: Written) -> DecodedWritten:
+    def _written(self, key: Data, done: Written) -> DecodedWritten:
         return DecodedWritten(done.siblings, done.context, explain=done.explain, regions=done.regions,
-                              values=done.values and self._decode(done.values), owners=done.owners,
-                              fallbacks=done.fallbacks)
+                              values=done.values and self._decode(key, done.values, wrote=True),
+                              owners=done.owners, fallbacks=done.fallbacks)
 
     def _encode_items(self, items: Puts[Any]) -> list[Any]:
         return [(key, self._encode(value), *context) for key, value, *context in put_rows(items)]
 
-    def _encode_merged(self, value: Any) -> Data:
-        encoded = self._encode(value)
-        if value is None and self._codec:  # without a codec, the put refuses it
-            warn("the function of update has returned None, which replaces the key's values; return the new "
-                 'value, or use put to store None')
-        return encoded
+    def _encode_merged(self, value: Any) -> Data | Delete | None:
+        return cast(Delete | None, value) if value is None or value is DELETE else self._encode(value)
+
+    @staticmethod
+    def _with_keys(given: Deletes) -> tuple[Deletes, list[Data]]:
+        """Returns the argument of `delete_many` in a form that can be read again, and its keys."""
+        rows = given if isinstance(given, Mapping) else list(several(given))
+        return rows, [row[0] if isinstance(row, tuple) and row else cast(Data, row) for row in rows]
 
     @staticmethod
     @contextmanager
-    def _decoding(decode: Callable[[Any], object]) -> Iterator[None]:
+    def _decoding(keys: Iterable[Data], convert: Callable[[Data, Any], object]) -> Iterator[None]:
         """Also decodes the results of a call for many keys that has failed in part."""
         try:
             yield
         except ShoalError as error:
             if error.results:
-                error.results = [it if isinstance(it, ShoalError) else decode(it) for it in error.results]
+                error.results = [it if isinstance(it, ShoalError) else convert(key, it)
+                                 for key, it in zip(keys, error.results)]
             raise
 
     def _entry(self, entry: Entry) -> DecodedEntry:
-        return DecodedEntry(entry.bucket, entry.key, self._decode(entry.values), entry.type,
-                            self._decode_value(entry.value), cursor=entry.cursor)
+        return DecodedEntry(entry.bucket, entry.key, self._decode(entry.key, entry.values), entry.type,
+                            self._decode_value(entry.key, entry.value), cursor=entry.cursor)
 
     @property
     def _loads(self) -> Callable[[bytes], Any] | None:
         return self._codec.loads if self._codec else None
 
-    def _typed(self, seen: Typed) -> DecodedTypedRead:
-        return cast(DecodedTypedRead, replace(seen, value=self._decode_value(seen.value)))
+    def _typed(self, key: Data, seen: Typed) -> DecodedTypedRead:
+        return cast(DecodedTypedRead, replace(seen, value=self._decode_value(key, seen.value)))
 
-    def _decode_value(self, value: TypedValue) -> TypedValue:
+    def _decode_value(self, key: Data, value: TypedValue) -> TypedValue:
         """The codec is for values, not for names or counters."""
         if self._codec and isinstance(value, dict):
-            return {name: self._codec.loads(content) if isinstance(content, bytes) else content
+            return {name: self._decode(key, [content])[0] if isinstance(content, bytes) else content
                     for name, content in value.items()}
-        return self._decode(value) if isinstance(value, list) else value
+        return self._decode(key, value) if isinstance(value, list) else value
 
 
 class Bucket(_Handle):
@@ -168,59 +176,64 @@ class Bucket(_Handle):
     def get(self, key: Data, **options: Unpack[GetOptions]) -> DecodedRead:
         """Returns a key's `values`, which are empty if it is missing, and their `context`.
         See `Client.get`."""
-        return self._read(self._client.get(self.name, key, **self._options('get', options)))
+        return self._read(key, self._client.get(self.name, key, **self._options('get', options)))
 
     def put(self, key: Data, value: Any, **options: Unpack[PutOptions]) -> DecodedWritten:
         """Stores a value, which replaces others only with `context`, `overwrite` or `lww`. Returns the number
         of `siblings`, and a `context`. See `Client.put`."""
-        return self._written(
-            self._client.put(self.name, key, self._encode(value), **self._options('put', options)))
+        return self._written(key, self._client.put(
+            self.name, key, self._encode(value), **self._options('put', options)))
 
     def delete(self, key: Data, **options: Unpack[DeleteOptions]) -> DecodedWritten:
         """Removes what `context` covers, or without one all that it finds. Returns the number of `siblings`
         that remain. See `Client.delete`."""
-        return self._written(self._client.delete(self.name, key, **self._options('delete', options)))
+        return self._written(key, self._client.delete(self.name, key, **self._options('delete', options)))
 
     def get_many(self, keys: Iterable[Data], **options: Unpack[GetManyOptions]) -> list[DecodedRead]:
         """Reads keys in batches, and returns their results in order. If some fail, the error has all
         `results`. See `Client.get_many`."""
-        with self._decoding(self._read):
-            reads = self._client.get_many(self.name, keys, **self._options('get_many', options))
-        return [self._read(read) for read in reads]
+        names = key_names(keys)
+        with self._decoding(names, self._read):
+            reads = self._client.get_many(self.name, names, **self._options('get_many', options))
+        return [self._read(key, read) for key, read in zip(names, reads)]
 
     def put_many(self, items: Puts[Any], **options: Unpack[PutManyOptions]) -> list[DecodedWritten]:
         """Stores values in batches, not atomically, and returns a result for each. See `Client.put_many`."""
-        with self._decoding(self._written):
-            done = self._client.put_many(
-                self.name, self._encode_items(items), **self._options('put_many', options))
-        return [self._written(each) for each in done]
+        rows = self._encode_items(items)
+        names = [row[0] for row in rows]
+        with self._decoding(names, self._written):
+            done = self._client.put_many(self.name, rows, **self._options('put_many', options))
+        return [self._written(key, each) for key, each in zip(names, done)]
 
     def delete_many(self, keys: Deletes, **options: Unpack[WriteOptions]) -> list[DecodedWritten]:
         """Deletes keys in batches, not atomically, and returns a result for each.
         See `Client.delete_many`."""
-        with self._decoding(self._written):
-            done = self._client.delete_many(self.name, keys, **self._options('delete_many', options))
-        return [self._written(each) for each in done]
+        rows, names = self._with_keys(keys)
+        with self._decoding(names, self._written):
+            done = self._client.delete_many(self.name, rows, **self._options('delete_many', options))
+        return [self._written(key, each) for key, each in zip(names, done)]
 
     def update(self, key: Data, merge: Callable[[list[Any]], Any],
                **options: Unpack[UpdateOptions]) -> DecodedWritten:
         """Replaces a key's values with `merge(values)`, and returns the last put's result. `merge` may run
         again and see its own earlier result. See `Client.update`."""
-        return self._written(self._client.update(
-            self.name, key, lambda values: self._encode_merged(merge(self._decode(values))),
+        return self._written(key, self._client.update(
+            self.name, key, lambda values: self._encode_merged(merge(self._decode(key, values))),
             **self._options('update', options)))
 
     def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> DecodedTypedRead:
         """Returns the `type` and `value` of a counter, set, map or plain key. See `Client.read`."""
-        return self._typed(self._client.read(self.name, key, **self._options('read', options)))
+        return self._typed(key, self._client.read(self.name, key, **self._options('read', options)))
 
     def watch(self, key: Data, **options: Unpack[WatchOptions]) -> Iterator[DecodedRead]:
         """Yields the key's values now, and again after each change. See `Client.watch`."""
-        return map(self._read, self._client.watch(self.name, key, **self._options('watch', options)))
+        return map(partial(self._read, key),
+                   self._client.watch(self.name, key, **self._options('watch', options)))
 
     def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> Iterator[DecodedTypedRead]:
         """Yields a counter, set or map now, and again after each change. See `Client.watch_typed`."""
-        return map(self._typed, self._client.watch_typed(self.name, key, **self._options('watch', options)))
+        return map(partial(self._typed, key),
+                   self._client.watch_typed(self.name, key, **self._options('watch', options)))
 
     def add(self, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:
         """Adds to a counter, and returns its value, which may lack concurrent increments. After an error with
@@ -304,62 +317,67 @@ class AsyncBucket(_Handle):
     async def get(self, key: Data, **options: Unpack[GetOptions]) -> DecodedRead:
         """Returns a key's `values`, which are empty if it is missing, and their `context`.
         See `Client.get`."""
-        return self._read(await self._client.get(self.name, key, **self._options('get', options)))
+        return self._read(key, await self._client.get(self.name, key, **self._options('get', options)))
 
     async def put(self, key: Data, value: Any, **options: Unpack[PutOptions]) -> DecodedWritten:
         """Stores a value, which replaces others only with `context`, `overwrite` or `lww`. Returns the number
         of `siblings`, and a `context`. See `Client.put`."""
-        return self._written(
-            await self._client.put(self.name, key, self._encode(value), **self._options('put', options)))
+        return self._written(key, await self._client.put(
+            self.name, key, self._encode(value), **self._options('put', options)))
 
     async def delete(self, key: Data, **options: Unpack[DeleteOptions]) -> DecodedWritten:
         """Removes what `context` covers, or without one all that it finds. Returns the number of `siblings`
         that remain. See `Client.delete`."""
-        return self._written(await self._client.delete(self.name, key, **self._options('delete', options)))
+        return self._written(
+            key, await self._client.delete(self.name, key, **self._options('delete', options)))
 
     async def get_many(self, keys: Iterable[Data], **options: Unpack[GetManyOptions]) -> list[DecodedRead]:
         """Reads keys in batches, and returns their results in order. If some fail, the error has all
         `results`. See `Client.get_many`."""
-        with self._decoding(self._read):
-            reads = await self._client.get_many(self.name, keys, **self._options('get_many', options))
-        return [self._read(read) for read in reads]
+        names = key_names(keys)
+        with self._decoding(names, self._read):
+            reads = await self._client.get_many(self.name, names, **self._options('get_many', options))
+        return [self._read(key, read) for key, read in zip(names, reads)]
 
     async def put_many(self, items: Puts[Any], **options: Unpack[PutManyOptions]) -> list[DecodedWritten]:
         """Stores values in batches, not atomically, and returns a result for each. See `Client.put_many`."""
-        with self._decoding(self._written):
-            done = await self._client.put_many(
-                self.name, self._encode_items(items), **self._options('put_many', options))
-        return [self._written(each) for each in done]
+        rows = self._encode_items(items)
+        names = [row[0] for row in rows]
+        with self._decoding(names, self._written):
+            done = await self._client.put_many(self.name, rows, **self._options('put_many', options))
+        return [self._written(key, each) for key, each in zip(names, done)]
 
     async def delete_many(self, keys: Deletes, **options: Unpack[WriteOptions]) -> list[DecodedWritten]:
         """Deletes keys in batches, not atomically, and returns a result for each.
         See `Client.delete_many`."""
-        with self._decoding(self._written):
-            done = await self._client.delete_many(self.name, keys, **self._options('delete_many', options))
-        return [self._written(each) for each in done]
+        rows, names = self._with_keys(keys)
+        with self._decoding(names, self._written):
+            done = await self._client.delete_many(self.name, rows, **self._options('delete_many', options))
+        return [self._written(key, each) for key, each in zip(names, done)]
 
     async def update(self, key: Data, merge: Callable[[list[Any]], Any],
                      **options: Unpack[UpdateOptions]) -> DecodedWritten:
         """Replaces a key's values with `merge(values)`, and returns the last put's result. `merge` may be
         async, and may run again and see its own earlier result. See `Client.update`."""
-        async def encoded(values: list[bytes]) -> Data:
-            merged = merge(self._decode(values))
+        async def encoded(values: list[bytes]) -> Data | Delete | None:
+            merged = merge(self._decode(key, values))
             return self._encode_merged(await merged if isinstance(merged, Awaitable) else merged)
 
         return self._written(
-            await self._client.update(self.name, key, encoded, **self._options('update', options)))
+            key, await self._client.update(self.name, key, encoded, **self._options('update', options)))
 
     async def read(self, key: Data, **options: Unpack[TypedReadOptions]) -> DecodedTypedRead:
         """Returns the `type` and `value` of a counter, set, map or plain key. See `Client.read`."""
-        return self._typed(await self._client.read(self.name, key, **self._options('read', options)))
+        return self._typed(key, await self._client.read(self.name, key, **self._options('read', options)))
 
     def watch(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[DecodedRead]:
         """Yields the key's values now, and again after each change. See `Client.watch`."""
-        return map_async(self._read, self._client.watch(self.name, key, **self._options('watch', options)))
+        return map_async(partial(self._read, key),
+                         self._client.watch(self.name, key, **self._options('watch', options)))
 
     def watch_typed(self, key: Data, **options: Unpack[WatchOptions]) -> AsyncIterator[DecodedTypedRead]:
         """Yields a counter, set or map now, and again after each change. See `Client.watch_typed`."""
-        return map_async(self._typed,
+        return map_async(partial(self._typed, key),
                          self._client.watch_typed(self.name, key, **self._options('watch', options)))
 
     async def add(self, key: Data, amount: int = 1, **options: Unpack[AddOptions]) -> int:

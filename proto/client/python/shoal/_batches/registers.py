@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._errors import error_of
+from .._functions import refuse_own_write
 from .._options import to_bytes
 from .._steps import Steps
 from .._types import Data, Register, RegisterDeletes, RegisterPuts, Versioned
@@ -69,6 +70,8 @@ def _version(version: object) -> int:
 def _write(client: 'BaseClient', method: str, bucket: Data, writes: list[RegisterWrite],
            options: Mapping[str, object]) -> Steps[list[Versioned]]:
     make = maker(ManyRegisters, client, method, bucket, options)
+    name = to_bytes('bucket', bucket, 1, 255)
+    refuse_own_write(client, lambda its, key: its == name and any(write.key == key for write in writes))
     in_doubt: set[bytes] = set()
     return run_slices(lambda piece: make().write_all(piece, in_doubt), write_slices(writes),
                       (write.key for write in writes))

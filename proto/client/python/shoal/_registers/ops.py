@@ -24,6 +24,7 @@ class Op:
     """The key of its register."""
     _fields: Answer = field(repr=False)  # of the protocol's item
     _handle: Handle | None = field(repr=False)
+    _names_expiry: bool = field(default=False, repr=False)  # its expiry does not come from the handle
 
     def __reduce__(self) -> tuple[object, ...]:
         """A `Conflict` is pickled with its op, for example by a pool of processes. The handle has done its

@@ -8,7 +8,8 @@ from dataclasses import replace
 
 from .._base import BaseClient
 from .._errors import Conflict, ShoalError, error_of
-from .._options import check_options
+from .._functions import choose_expiry, refuse_own_write, running_on
+from .._options import Options, check_options
 from .._steps import Returned, Steps
 from .._system import new_request_id, now
 from .bucket import DecodedRegister
@@ -17,6 +18,7 @@ from .ops import CONDITIONS, Op, RegisterName, places_of, to_ops, to_reads
 from .transaction_request import TransactionRequest
 
 _PAUSE_ROUNDS, _PAUSE_MAX_S = 8, 0.5
+_CHANGES = {'put', 'add', 'delete'}
 
 
 def _pause(round_s: float, left_s: float) -> float:
@@ -28,6 +30,8 @@ def _pause(round_s: float, left_s: float) -> float:
 def _request(client: BaseClient, method: str, ops: list[Op], options: Given) -> TransactionRequest:
     if any(op._handle and op._handle._registers._client is not client for op in ops):
         raise TypeError('a bucket handle belongs to another client')
+    refuse_own_write(client, lambda *name: any((op.bucket, op.key) == name and op._fields.keys() & _CHANGES
+                                               for op in ops))
     client._notice_fork()
     request = TransactionRequest(client._cluster, method, dict(options), client._timeout_ms, now())
     items = [{'bucket': op.bucket, 'key': op.key, **op._fields} for op in ops]
@@ -45,7 +49,8 @@ def _blame(error: ShoalError, ops: list[Op], place: int) -> None:
 
 def _read(client: BaseClient, reads: list[Op], options: Given) -> Steps[list[DecodedRegister]]:
     found = (yield _request(client, 'register_snapshot', reads, options)) if reads else []
-    return [read._handle._register(each) if read._handle else each for read, each in zip(reads, found)]
+    return [read._handle._register(read.key, each) if read._handle else each
+            for read, each in zip(reads, found)]
 
 
 def snapshot(client: BaseClient, names: Iterable[RegisterName], given: Given) -> Steps[list[DecodedRegister]]:
@@ -64,24 +69,35 @@ def commit(client: BaseClient, given_ops: Iterable[Op], given: Given) -> Steps[N
         raise
 
 
-def _guarded(ops: list[Op], reads: list[Op], seen: list[DecodedRegister]) -> list[tuple[int | None, Op]]:
+def _with_expiry(op: Op, options: Options, seen: DecodedRegister | None) -> Op:
+    """The expiry that a put names itself wins over that of the call, and that wins over the handle's."""
+    if 'put' not in op._fields or op._names_expiry:
+        return op
+    exists, expires = (bool(seen.version), bool(seen.expires_ms)) if seen else (False, False)
+    fields = {name: value for name, value in op._fields.items() if name != 'ttl_ms'}
+    expiry = choose_expiry('transact', op.key, op._fields | options, exists, expires)
+    return replace(op, _fields=fields | expiry)
+
+
+def _guarded(ops: list[Op], reads: list[Op], seen: list[DecodedRegister],
+             expiry: Options) -> list[tuple[int | None, Op]]:
     """Returns the ops to send, each with its place in `ops` if it has one. The registers that were read come
     first, with their versions as conditions. So the conflict of a later op proves them unchanged."""
     places, guarded = places_of(ops), []
     for read, register in zip(reads, seen):
         place = places.pop((read.bucket, read.key), None)
-        op = read if place is None else ops[place]
+        op = read if place is None else _with_expiry(ops[place], expiry, register)
         if any(name in op._fields for name in CONDITIONS):
             raise TypeError(f'op {place} of the plan may have no condition, because transact has read its '
                             'register; test the value in the plan instead')
         guarded.append((place, replace(op, _fields=op._fields | {'if_match': register.version})))
-    return [*guarded, *((place, ops[place]) for place in places.values())]
+    return [*guarded, *((place, _with_expiry(ops[place], expiry, None)) for place in places.values())]
 
 
 def _commit_unless_changed(client: BaseClient, ops: list[Op], reads: list[Op], seen: list[DecodedRegister],
-                           options: Given) -> Steps[bool]:
+                           expiry: Options, options: Given) -> Steps[bool]:
     """Returns False if a register has changed since it was read. Nothing was applied then."""
-    guarded = _guarded(ops, reads, seen)
+    guarded = _guarded(ops, reads, seen, expiry)
     try:
         yield _request(client, 'register_commit', [op for _, op in guarded], options)
     except ShoalError as error:
@@ -102,8 +118,8 @@ def _commit_unless_changed(client: BaseClient, ops: list[Op], reads: list[Op], s
 
 def transact(client: BaseClient, names: Iterable[RegisterName], plan: Callable[..., object],
              given: Given) -> Steps[None]:
-    reads = to_reads(names)
-    whole = client._register_request('register_snapshot', given)  # for its times
+    reads, options = to_reads(names), check_options('modify', given)
+    whole = client._register_request('register_snapshot', {'timeout_ms': options.get('timeout_ms')})  # times
     last_round = whole.deadline - RESERVE * (whole.deadline - whole.submitted)
 
     def time_left() -> Given:
@@ -114,8 +130,9 @@ def transact(client: BaseClient, names: Iterable[RegisterName], plan: Callable[.
     while True:
         begun = now()
         seen = yield from _read(client, reads, time_left())
-        ops = to_ops((yield Returned(plan(*(register.value for register in seen)))), 'the plan must return')
-        if not ops or (yield from _commit_unless_changed(client, ops, reads, seen, time_left())):
+        with running_on(client, [(read.bucket, read.key) for read in reads]):  # A plan may be a generator.
+            ops = to_ops((yield Returned(plan(*(each.value for each in seen)))), 'the plan must return')
+        if not ops or (yield from _commit_unless_changed(client, ops, reads, seen, options, time_left())):
             return
         if (ended := now()) >= last_round:
             raise error_of('timeout', 'other clients changed the registers in every round, '
