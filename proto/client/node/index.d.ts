@@ -346,8 +346,9 @@ export interface Registers {
   /**
    * Atomically replaces a register's value with `change(value)`, in a loop of get and compare-and-swap.
    * @param change - Gets null for an absent register, and returns null to delete it. It may run several times, and one
-   * of its results is stored.
+   * of its results is stored. A write that it makes itself to this register is refused.
    * @returns The `value` that was stored, and its `version`.
+   * @throws {@link BadRequest} if the value expires, and neither this call nor its handle has `keepTtl` or `ttlMs`.
    * @throws {@link Timeout} if the time is over, perhaps because others kept changing the register.
    * @throws {@link ShoalError} as for `get`. With `mayApply`, a result may have been stored.
    * @example
@@ -677,6 +678,8 @@ export class Client {
    * use `add` or `registers.modify` for that.
    * @returns The result of the last put. If `siblings` is still above 1 after eight rounds, nothing is lost, and the
    * next update merges them.
+   * @throws {@link BadRequest} if a value expires, and nothing says what should become of its expiry. Pass `keepTtl` or
+   * `ttlMs`, where 0 removes it. The expiry of a handle or of the bucket's section counts too.
    * @throws {@link ShoalError} as for `get` and `put`. With `mayApply`, a result may have been stored.
    * @example
    * ```ts
@@ -943,7 +946,11 @@ export class Client {
    * @param names - The registers to read, as for `snapshot`.
    * @param plan - Gets one value for each name, which is null if that register is absent, and returns an array of ops. It
    * may be async. **It may run several times,** and only its last result counts. To change nothing, return `[]` or throw.
-   * The ops may name further registers, and only those may have a condition.
+   * The ops may name further registers, and only those may have a condition. A write that the plan makes itself to a
+   * register in `names` is refused.
+   * @param options - Their `ttlMs` and `keepTtl` are for each `op.put` that names no expiry.
+   * @throws {@link BadRequest} if an `op.put` would replace a register in `names` that expires, and neither the op, its
+   * handle nor this call names an expiry.
    * @throws {@link Conflict} if the snapshot was still current, but a condition or bound of your ops does not hold. The
    * ops for the registers in `names` are tested first.
    * @throws {@link Timeout} if the time is over, perhaps because other clients kept changing the registers.
@@ -962,7 +969,7 @@ export class Client {
   transact<List extends readonly RegisterName[]>(
     names: readonly [...List],
     plan: (...values: { [At in keyof List]: RegisterValue<List[At][0]> | null }) => Iterable<Op> | Promise<Iterable<Op>>,
-    options?: TimeoutOptions): Promise<void>;
+    options?: RegisterModifyOptions): Promise<void>;
   /**
    * Waits until it holds the lock, which is the register with this name. **A lock can be lost while you hold it,** so
    * pass its `signal` to the work that it protects.

@@ -127,9 +127,9 @@ async function leavingTheLine() {
   await held.release();
   await (await last).release();
 
-  let inner;
-  const nested = async (old) => `${await (inner ??= registers.modify('b', 'nest', () => 'in')) && old} out`;
-  equal(`${(await registers.modify('b', 'nest', nested)).value}`, 'in out');
+  const outer = registers.modify('b', 'nest', async (old) => `${await inner && old} out`);
+  const inner = registers.modify('b', 'nest', () => 'in');
+  equal(`${(await outer).value}`, 'in out');
 }
 
 /** The puts never end, and more of them wait than may be under way. */

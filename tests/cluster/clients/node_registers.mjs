@@ -48,8 +48,6 @@ async function sums() {
   equal((await registers.add('b', 'n', 2 ** 53 - 2)).value, 2 ** 53 - 1);
   equal((await registers.add('b', 'n', 2)).value, 2n ** 53n + 1n);
   await rejects(registers.add('b', 'n', 1, { max: 2n ** 53n + 1n }), Conflict);
-  const json = db.bucket('b', { codec: JSON }).registers;
-  equal((await json.modify('n', (sum) => sum + 2n)).value, 2n ** 53n + 3n);
   for (const amount of [2 ** 53, 0.5, NaN, 2n ** 63n, 2n ** 63n - 1n]) {
     await rejects(registers.add('b', 'n', amount), { code: 'bad_request', mayApply: false });
   }

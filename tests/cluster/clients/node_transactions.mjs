@@ -13,14 +13,14 @@ const failure = (call) => call.then(() => ok(false, 'the call has succeeded'), (
 
 async function ops() {
   const ann = { n: 1 };
-  const first = [op.put(users, 'ann', ann), op.add(users, 'count', 2n ** 60n), op.put('b', 'k', 'v', { ifAbsent: false }),
+  const first = [op.put(users, 'ann', ann), op.add(users, 'count', 2n ** 40n), op.put('b', 'k', 'v', { ifAbsent: false }),
     op.add('b', 'n'), op.check(users, 'none', { ifAbsent: true })];
   ann.n = 2;
   equal(await db.commit(first.values()), undefined);
   const seen = await db.snapshot([[users, 'ann'], [users, 'count'], ['b', 'k'], [users, 'none']]);
   equal(seen, [await users.get('ann'), await users.get('count'), await db.registers.get('b', 'k'), { value: null, version: 0 }]);
   equal(seen.map(({ value, expiresMs }) => [value, expiresMs > 0]),
-    [[{ n: 1 }, true], [2n ** 60n, true], [Buffer.from('v'), false], [null, false]]);
+    [[{ n: 1 }, true], [2 ** 40, true], [Buffer.from('v'), false], [null, false]]);
   await db.commit([op.put(users, 'ann', 5, { ifMatch: seen[0].version, keepTtl: true }), op.delete('b', 'k', { ifExists: true }),
     op.put(users, 'count', 0, { ttlMs: 0 })]);
   equal((await db.snapshot([[users, 'ann'], [users, 'count'], ['b', 'k']])).map(({ value, expiresMs }) => [value, expiresMs]),
@@ -49,10 +49,11 @@ async function conflicts() {
 }
 
 async function rounds() {
+  const other = new Client(nodes, { timeoutMs: 30000 });
   for (const changed of ['read', 'written']) {
     const got = [];
     await db.transact([['b', 'read'], ['b', 'written']], async (...values) => {
-      if (got.push(values) === 1) await db.registers.put('b', changed, changed);
+      if (got.push(values) === 1) await other.registers.put('b', changed, changed);
       return [op.put('b', 'once', changed, { ifAbsent: true }), op.put('b', 'written', `round ${got.length}`)];
     });
     equal([got.length, ...await texts('written', 'once')], [2, 'round 2', changed]);
@@ -60,17 +61,18 @@ async function rounds() {
   }
   await db.transact([['b', 'booked']], async (booked) => {
     if (booked) return [];
-    await db.commit([op.put('b', 'booked', 'other'), op.put('b', 'a seat', 'other')]);
+    await other.commit([op.put('b', 'booked', 'other'), op.put('b', 'a seat', 'other')]);
     return [op.put('b', 'a seat', 'mine', { ifAbsent: true })];
   });
   const own = new Conflict('conflict', 'of the plan');
   equal(await failure(db.transact([['b', 'k']], () => { throw own; })), own);
   await rejects(db.transact([['b', 'k']], () => new Promise(() => {}), { timeoutMs: 100 }), Timeout);
   await rejects(db.transact([['b', 'busy']], async () => {
-    await db.registers.add('b', 'busy');
+    await other.registers.add('b', 'busy');
     return [op.put('b', 'never', 'v')];
   }, { timeoutMs: 200 }), Timeout);
   equal(await texts('a seat', 'never'), ['other', null]);
+  await other.close();
 }
 
 async function fence() {

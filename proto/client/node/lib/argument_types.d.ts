@@ -118,6 +118,8 @@ export interface GetOptions extends ReadOptions {
 export interface UpdateOptions extends WriteOptions {
   /** The value expires after this time to live; 0 means never. It does not inherit the expiry of one that it replaces. */
   ttlMs?: number;
+  /** The new value expires when the last of the old ones would have. `ttlMs` then counts only for a missing key. */
+  keepTtl?: boolean;
 }
 
 /** What lets you retry a write safely, for longer than the client does by itself. */
@@ -129,7 +131,7 @@ export interface RepeatOptions {
 }
 
 /** What a put replaces, and its level and expiry. */
-export interface PutOptions extends UpdateOptions, RepeatOptions {
+export interface PutOptions extends Omit<UpdateOptions, 'keepTtl'>, RepeatOptions {
   /** Replace the values of the get or put that gave this context. An empty or read-only context covers none. */
   context?: Uint8Array;
   /**
@@ -156,7 +158,7 @@ export type Puts<Input = Data> = Iterable<readonly [Data, Input, (Uint8Array | u
 export type Deletes = Iterable<Data | readonly [Data, Uint8Array]>;
 
 /** The defaults of a handle. Each goes to the calls that can use it, and a call's own options win. */
-export interface BucketOptions extends UpdateOptions {
+export interface BucketOptions extends Omit<UpdateOptions, 'keepTtl'> {
   /** A counter, set or map expires this long after its last change. */
   keyTtlMs?: number;
   /** Reads accept "not found" from fallbacks too. See {@link GetOptions.notfoundOk}. */
@@ -220,8 +222,8 @@ export interface ScanOptions extends Omit<ListOptions, 'returnBody'> {
 export interface QueryOptions extends ScanOptions {
   /**
    * The value that each of these fields must have. Types never convert, so 3 is not '3'. An array matches by one of its
-   * elements. {@link MISSING} asks for a null or missing field, and other symbols are refused. From 2^53 on, an integer must
-   * be a BigInt.
+   * elements. {@link MISSING} asks for a null or missing field, and other symbols are refused. From 2^53 on, give an id as
+   * a BigInt, because a number may have been rounded.
    */
   where?: Readonly<Record<string, string | number | bigint | boolean | symbol>>;
   /** Sort by this field, and then by key. */
@@ -364,10 +366,12 @@ export interface RegisterAddOptions extends RegisterWriteOptions {
   max?: number | bigint;
 }
 
-/** The expiry of the value that `modify` stores, and how long it may try. */
+/** The expiry of what `modify` or `transact` stores, and how long it may try. */
 export interface RegisterModifyOptions {
-  /** Without it, the new value never expires. */
+  /** The new value expires after this time to live; 0 means never. */
   ttlMs?: number;
+  /** The new value expires when the old one would have. `ttlMs` then counts only for an absent register. */
+  keepTtl?: boolean;
   /** For all rounds together. */
   timeoutMs?: number;
 }

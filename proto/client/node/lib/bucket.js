@@ -2,11 +2,12 @@
 // A handle for one bucket, with default options and decoded values; index.d.ts describes it.
 import { joined, refuseSurplus } from './arguments.js';
 import { toFields } from './data_types.js';
-import { ShoalError } from './errors.js';
+import { ShoalError, undecodable } from './errors.js';
 import { DECODE } from './following/follower.js';
 import { entryOf, several } from './batches/many.js';
+import { EXACT_JSON } from './json.js';
 import { yieldDefaults } from './levels.js';
-import { KNOWN, exact, given, literal, protocolOptions, toBytes } from './options.js';
+import { KNOWN, given, literal, protocolOptions, toBytes } from './options.js';
 import { checkCodec } from './query.js';
 import { registerEntryOf } from './batches/register_many.js';
 import { converted } from './watch.js';
@@ -17,6 +18,7 @@ import { converted } from './watch.js';
 /** @param {Codec<any> | JSON | undefined} codec @returns {Codec<any>} */
 function asCodec(codec) {
   if (!codec) return { encode: (value) => value, decode: (bytes) => bytes };
+  if (codec === JSON) return EXACT_JSON;
   const { encode, decode, stringify, parse } = /** @type {any} */ (codec);
   if (encode && decode) return /** @type {Codec<any>} */ (codec);
   if (!stringify || !parse) throw new TypeError('a codec needs encode and decode, or stringify and parse');
@@ -26,14 +28,17 @@ function asCodec(codec) {
   };
 }
 
-/** JSON.parse would round a large sum. @type {Codec<any>} */
-const EXACT_JSON = {
-  encode: (value) => typeof value === 'bigint' ? String(value) : JSON.stringify(value),
-  decode(bytes) {
-    const text = bytes.toString();
-    return /^-?\d{16,19}$/.test(text) ? exact(BigInt(text)) : JSON.parse(text);
-  },
-};
+/**
+ * @param {Codec<any>} codec @param {Buffer} bucket @param {Data} key @param {Buffer} bytes
+ * @param {boolean} wrote the bytes are from the answer to a write, which has taken effect in any case
+ */
+function decodeValue(codec, bucket, key, bytes, wrote) {
+  try {
+    return codec.decode(bytes);
+  } catch (cause) {
+    throw Object.assign(undecodable(bucket, Buffer.from(key), cause), { mayApply: wrote });
+  }
+}
 
 /** @param {keyof typeof KNOWN} method @param {Options} defaults */
 function defaultsFor(method, defaults) {
@@ -42,14 +47,16 @@ function defaultsFor(method, defaults) {
 
 /**
  * Also decodes the results of a call that has failed in part.
- * @template T @param {Promise<T[]>} call @param {(result: T) => T} decode works in place
+ * @template T @param {any[]} items keys, or arrays that begin with one @param {Promise<T[]>} call
+ * @param {(key: Data, result: T) => T} decode works in place
  */
-async function decodedAll(call, decode) {
+async function decodedAll(items, call, decode) {
+  const keys = items.map((item) => Array.isArray(item) ? item[0] : item);
   try {
-    return (await call).map(decode);
+    return (await call).map((result, index) => decode(keys[index], result));
   } catch (error) {
-    for (const result of /** @type {any} */ (error).results ?? []) {
-      if (!(result instanceof ShoalError)) decode(result);
+    for (const [index, result] of (/** @type {any} */ (error).results ?? []).entries()) {
+      if (!(result instanceof ShoalError)) decode(keys[index], result);
     }
     throw error;
   }
@@ -81,13 +88,13 @@ export class BucketRegisters {
 
   /** @type {RegistersApi<any>['get']} */
   async get(key, options) {
-    return this.#decoded(await this.#registers.get(this.#name, key, this.#options('register_get', options)));
+    return this.#decoded(key, await this.#registers.get(this.#name, key, this.#options('register_get', options)));
   }
 
   /** @type {RegistersApi<any>['watch']} */
   watch(key, options) {
     return converted(() => this.#registers.watch(this.#name, key, this.#options('register_watch', options)),
-      (seen) => this.#decoded(seen));
+      (seen) => this.#decoded(key, seen));
   }
 
   /** @type {RegistersApi<any>['put']} */
@@ -102,8 +109,9 @@ export class BucketRegisters {
 
   /** @type {RegistersApi<any>['getMany']} */
   async getMany(keys, options) {
-    return decodedAll(this.#registers.getMany(this.#name, keys, this.#options('register_getMany', options)),
-      (seen) => this.#decoded(seen));
+    const all = several(keys);
+    return decodedAll(all, this.#registers.getMany(this.#name, all, this.#options('register_getMany', options)),
+      (key, seen) => this.#decoded(key, seen));
   }
 
   /** @type {RegistersApi<any>['putMany']} */
@@ -132,24 +140,24 @@ export class BucketRegisters {
   /** @type {RegistersApi<any>['modify']} */
   async modify(key, change, options) {
     const encoded = async (/** @type {Buffer?} */ value) => {
-      const changed = await change(this.#decoded({ value }).value);
+      const changed = await change(this.#decoded(key, { value }).value);
       return changed === null || changed === undefined ? changed : this.#codec.encode(changed);
     };
-    return this.#decoded(
-      await this.#registers.modify(this.#name, key, encoded, this.#options('register_modify', options)));
+    return this.#decoded(key,
+      await this.#registers.modify(this.#name, key, encoded, this.#options('register_modify', options)), true);
   }
 
   /** @type {RegistersApi<any>['list']} */
   async* list(options) {
     for await (const entry of this.#registers.list(this.#name, this.#options('register_list', options))) {
-      yield this.#decoded(entry);
+      yield this.#decoded(entry.key, entry);
     }
   }
 
   /** @type {RegistersApi<any>['scan']} */
   async* scan(options) {
     for await (const entry of this.#registers.scan(this.#name, this.#options('register_scan', options))) {
-      yield this.#decoded(entry);
+      yield this.#decoded(entry.key, entry);
     }
   }
 
@@ -162,16 +170,16 @@ export class BucketRegisters {
   #options(method, options) {
     const [own, defaults] = [literal(KNOWN[method], options), defaultsFor(method, this.#defaults)];
     if (method === 'register_scan') checkCodec(this.#codec, own);
-    if (own.keepTtl) delete defaults.ttlMs;
+    if (own.keepTtl && method !== 'register_modify') delete defaults.ttlMs;
     // A handle's level and quorums are meant for its plain keys, and must not weaken a scan of registers.
     delete defaults.consistency;
     delete defaults.r;
     return { ...own, ...defaults, ...given(own) };
   }
 
-  /** @template {{value?: Buffer | null}} T @param {T} result @returns {T} */
-  #decoded(result) {
-    result.value &&= this.#codec.decode(result.value);
+  /** @template {{value?: Buffer | null}} T @param {Data} key @param {T} result @returns {T} */
+  #decoded(key, result, wrote = false) {
+    result.value &&= decodeValue(this.#codec, this.#name, key, result.value, wrote);
     return result;
   }
 }
@@ -181,7 +189,6 @@ export class Bucket {
   #client;
   #name;
   #codec;
-  #registerCodec;
   #defaults;
 
   /** @param {Client} client @param {Data} name @param {BucketOptions & {codec?: any}} [options] */
@@ -191,31 +198,31 @@ export class Bucket {
     this.#client = client;
     this.#name = toBytes('bucket', name, 1, 255);
     this.#codec = asCodec(codec);
-    this.#registerCodec = codec === JSON ? EXACT_JSON : this.#codec;
     this.#defaults = defaults;
     /** @type {RegistersApi<any>} */
-    this.registers = new BucketRegisters(client, this.#name, this.#registerCodec, defaults);
+    this.registers = new BucketRegisters(client, this.#name, this.#codec, defaults);
   }
 
   /** @type {Api<any>['get']} */
   async get(key, options) {
-    return this.#decoded(await this.#client.get(this.#name, key, this.#options('get', options)));
+    return this.#decoded(key, await this.#client.get(this.#name, key, this.#options('get', options)));
   }
 
   /** @type {Api<any>['put']} */
   async put(key, value, options) {
     const bytes = this.#codec.encode(value);
-    return this.#decoded(await this.#client.put(this.#name, key, bytes, this.#options('put', options)));
+    return this.#decoded(key, await this.#client.put(this.#name, key, bytes, this.#options('put', options)), true);
   }
 
   /** @type {Api<any>['delete']} */
   async delete(key, options) {
-    return this.#decoded(await this.#client.delete(this.#name, key, this.#options('delete', options)));
+    return this.#decoded(key, await this.#client.delete(this.#name, key, this.#options('delete', options)), true);
   }
 
   /** @type {Api<any>['getMany']} */
   async getMany(keys, options) {
-    return this.#decodedAll(this.#client.getMany(this.#name, keys, this.#options('getMany', options)));
+    const all = several(keys);
+    return this.#decodedAll(all, this.#client.getMany(this.#name, all, this.#options('getMany', options)), false);
   }
 
   /** @type {Api<any>['putMany']} */
@@ -223,31 +230,28 @@ export class Bucket {
     /** @type {any[]} */
     const encoded = several(entries).map(entryOf).map(([key, value, ...context]) =>
       [key, this.#codec.encode(value), ...context]);
-    return this.#decodedAll(this.#client.putMany(this.#name, encoded, this.#options('putMany', options)));
+    return this.#decodedAll(encoded, this.#client.putMany(this.#name, encoded, this.#options('putMany', options)), true);
   }
 
   /** @type {Api<any>['deleteMany']} */
   async deleteMany(keys, options) {
-    return this.#decodedAll(this.#client.deleteMany(this.#name, keys, this.#options('deleteMany', options)));
+    const all = several(keys);
+    return this.#decodedAll(all, this.#client.deleteMany(this.#name, all, this.#options('deleteMany', options)), true);
   }
 
   /** @type {Api<any>['update']} */
   async update(key, merge, options) {
     const encoded = async (/** @type {Buffer[]} */ values) => {
-      const merged = await merge(this.#decoded({ values }).values);
-      const bytes = this.#codec.encode(merged);
-      if (merged === undefined && bytes !== undefined) { // otherwise the put refuses it
-        throw new TypeError('the function of update has returned undefined; return the new value');
-      }
-      return bytes;
+      const merged = await merge(this.#decoded(key, { values }).values);
+      return merged === undefined ? merged : this.#codec.encode(merged);
     };
-    return this.#decoded(
-      await this.#client.update(this.#name, key, encoded, this.#options('update', options)));
+    return this.#decoded(key,
+      await this.#client.update(this.#name, key, encoded, this.#options('update', options)), true);
   }
 
   /** @type {Api<any>['read']} */
   async read(key, options) {
-    return this.#decodedValue(await this.#client.read(this.#name, key, this.#options('read', options)));
+    return this.#decodedValue(key, await this.#client.read(this.#name, key, this.#options('read', options)));
   }
 
   /** @param {Data} key @param {any} [amount] @param {Options} [options] @returns {Promise<any>} */
@@ -258,13 +262,13 @@ export class Bucket {
   /** @type {Api<any>['watch']} */
   watch(key, options) {
     return converted(() => this.#client.watch(this.#name, key, this.#options('watch', options)),
-      (read) => this.#decoded(read));
+      (read) => this.#decoded(key, read));
   }
 
   /** @type {Api<any>['watchTyped']} */
   watchTyped(key, options) {
     return converted(() => this.#client.watchTyped(this.#name, key, this.#options('watch', options)),
-      (seen) => this.#decodedValue(seen));
+      (seen) => this.#decodedValue(key, seen));
   }
 
   /** @type {Api<any>['changeSet']} */
@@ -282,7 +286,7 @@ export class Bucket {
   /** @type {Api<any>['list']} */
   async* list(options) {
     for await (const entry of this.#client.list(this.#name, this.#options('list', options))) {
-      yield this.#decodedValue(this.#decoded(entry));
+      yield this.#decodedValue(entry.key, this.#decoded(entry.key, entry));
     }
   }
 
@@ -291,8 +295,7 @@ export class Bucket {
     return converted(() => {
       /** @type {Options} */
       const all = this.#options('follow', options);
-      const codec = all.registers ? this.#registerCodec : this.#codec;
-      all[DECODE] = (/** @type {Buffer} */ bytes) => codec.decode(bytes);
+      all[DECODE] = (/** @type {Buffer} */ bytes) => this.#codec.decode(bytes);
       return this.#client.follow(this.#name, all);
     }, (batch) => batch);
   }
@@ -305,7 +308,7 @@ export class Bucket {
   /** @type {Api<any>['scan']} */
   async* scan(options) {
     for await (const entry of this.#client.scan(this.#name, this.#options('scan', options))) {
-      yield this.#decodedValue(this.#decoded(entry));
+      yield this.#decodedValue(entry.key, this.#decoded(entry.key, entry));
     }
   }
 
@@ -337,22 +340,25 @@ export class Bucket {
     return { ...own, ...defaults, ...given(own) };
   }
 
-  /** @template {{values?: Buffer[]}} T @param {T} result @returns {T} */
-  #decoded(result) {
-    result.values &&= result.values.map((bytes) => this.#codec.decode(bytes));
+  /** @template {{values?: Buffer[]}} T @param {Data} key @param {T} result @returns {T} */
+  #decoded(key, result, wrote = false) {
+    result.values &&= result.values.map((bytes) => decodeValue(this.#codec, this.#name, key, bytes, wrote));
     return result;
   }
 
-  /** @template {{values?: Buffer[]}} T @param {Promise<T[]>} call */
-  #decodedAll(call) {
-    return decodedAll(call, (result) => this.#decoded(result));
+  /** @template {{values?: Buffer[]}} T @param {any[]} items @param {Promise<T[]>} call @param {boolean} wrote */
+  #decodedAll(items, call, wrote) {
+    return decodedAll(items, call, (key, result) => this.#decoded(key, result, wrote));
   }
 
-  /** The codec is for values, not for names or counters. @template {{type?: string?, value?: any}} T @param {T} result */
-  #decodedValue(result) {
-    if (result.type === 'plain') result.value = this.#decoded({ values: result.value }).values;
+  /**
+   * The codec is for values, not for names or counters.
+   * @template {{type?: string?, value?: any}} T @param {Data} key @param {T} result
+   */
+  #decodedValue(key, result) {
+    if (result.type === 'plain') result.value = this.#decoded(key, { values: result.value }).values;
     for (const [name, content] of result.type === 'map' ? result.value ?? [] : []) {
-      if (Buffer.isBuffer(content)) result.value.set(name, this.#codec.decode(content));
+      if (Buffer.isBuffer(content)) result.value.set(name, decodeValue(this.#codec, this.#name, key, content, false));
     }
     return result;
   }

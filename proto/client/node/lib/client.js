@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { checkCount, joined, refuseSurplus } from './arguments.js';
 import { Bucket } from './bucket.js';
+import { now } from './clock.js';
 import { Cluster } from './cluster.js';
 import { counted } from './counts.js';
 import { Change, mapOf, typedOf, valueOfItems } from './data_types.js';
@@ -10,6 +11,7 @@ import { declare, fieldList } from './declarations.js';
 import { drop } from './drop.js';
 import { ShoalError } from './errors.js';
 import { DECODE, Follower } from './following/follower.js';
+import { expiryOfUpdate } from './functions.js';
 import { Lock, Locks } from './lock.js';
 import { many } from './batches/many.js';
 import { KNOWN, checkTimeout, exact, given, literal, protocolOptions, splitOptions, toBytes } from './options.js';
@@ -143,7 +145,8 @@ export class Client {
 
   /** @type {Api['update']} */
   async update(bucket, key, merge, options) {
-    const [read, write] = splitOptions(protocolOptions('update', options));
+    const { keep_ttl, ttl_ms, ...others } = protocolOptions('update', options);
+    const [read, write] = splitOptions(others);
     const timeoutMs = checkTimeout(read.timeout_ms ?? this.#timeoutMs);
     /** @type {[Buffer, Buffer]} */
     const names = [toBytes('bucket', bucket, 1, 255), toBytes('key', key, 1, 1024)];
@@ -152,10 +155,14 @@ export class Client {
     try {
       for (; ; round++) {
         await turn.take(Infinity, round === 1 ? FIRST_TURN_MS : timeoutMs);
-        const seen = await this.#request(names, { ...read }).get();
+        const { seen, answer } = await this.#request(names, read)
+          .read((found) => ({ seen: readOf(found), answer: found }), { head: false });
+        const [seenAt, exists] = [now(), seen.values.length > 0];
         const value = await merge(seen.values);
+        if (value === undefined) throw new TypeError('the function of update has returned undefined; return the new value');
+        const expiry = expiryOfUpdate({ keep_ttl, ttl_ms }, exists, answer, now() - seenAt);
         const context = seen.context.length > 0 ? seen.context : null;
-        const done = await this.#request(names, { ...write, context }).put(value);
+        const done = await this.#request(names, { ...write, ...expiry, context }).put(value);
         if (done.siblings <= 1 || round === UPDATE_ROUNDS) return done;
         await sleep(Math.random() * (2 << round)); // so that writers fall out of step
       }
@@ -170,7 +177,7 @@ export class Client {
 
   /** @type {Api['read']} */
   async read(bucket, key, options) {
-    return this.#request([bucket, key], protocolOptions('read', options)).read(typedOf);
+    return this.#request([bucket, key], protocolOptions('read', options)).read(typedOf, { typed: true });
   }
 
   /** @param {Data} bucket @param {Data} key @param {number | bigint} [amount] @param {Options} [options] */

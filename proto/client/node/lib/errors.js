@@ -83,6 +83,12 @@ export async function failInCaller(error, mayApply, names) {
   throw copy;
 }
 
+/** @param {Buffer} bucket @param {Buffer} key @param {any} cause what the codec has thrown */
+export function undecodable(bucket, key, cause) {
+  const message = `the codec cannot decode a value of the key ${JSON.stringify(String(key))}: ${cause?.message ?? cause}`;
+  return Object.assign(errorOf('undecodable', message, { bucket, key }), { cause });
+}
+
 /** Whether a repeat may succeed some time. @param {ShoalError} error */
 export function isTemporary({ code, details }) {
   return TEMPORARY.includes(code) && !details?.other_cluster;

@@ -3,9 +3,10 @@
 import { checkCount } from './arguments.js';
 import { Bucket, BucketRegisters } from './bucket.js';
 import { errorOf } from './errors.js';
+import { chooseExpiry } from './functions.js';
 import { CONDITIONS, KNOWN, literal, protocolOptions, toBytes, toInt64 } from './options.js';
 
-/** @import { Data } from '../index.js' */
+/** @import { Data, Register } from '../index.js' */
 /** @import { Options } from './options.js' */
 /** @typedef {ReturnType<typeof BucketRegisters.inside>} Handle */
 
@@ -15,13 +16,18 @@ const FLAGS = ['ifAbsent', 'ifExists', 'keepTtl'];
 export class Op {
   #fields;
   #handle;
+  #namesExpiry;
 
-  /** @param {Buffer} bucket @param {Buffer} key @param {Options} fields of the protocol's item @param {Handle} handle */
-  constructor(bucket, key, fields, handle) {
+  /**
+   * @param {Buffer} bucket @param {Buffer} key @param {Options} fields of the protocol's item @param {Handle} handle
+   * @param {boolean} namesExpiry its expiry does not come from the handle
+   */
+  constructor(bucket, key, fields, handle, namesExpiry = false) {
     this.bucket = bucket;
     this.key = key;
     this.#fields = fields;
     this.#handle = handle;
+    this.#namesExpiry = namesExpiry;
     Object.freeze(this);
   }
 
@@ -38,14 +44,29 @@ export class Op {
     return ['if_match', 'if_absent', 'if_exists'].some((name) => name in this.#fields);
   }
 
+  get writes() {
+    return ['put', 'add', 'delete'].some((name) => name in this.#fields);
+  }
+
   /** @returns {import('./transactions.js').Item} */
   get item() {
     return { bucket: this.bucket, key: this.key, ...this.#fields };
   }
 
   /** @param {Options} fields */
-  with(fields) {
-    return new Op(this.bucket, this.key, { ...this.#fields, ...fields }, this.#handle);
+  with(fields, namesExpiry = this.#namesExpiry) {
+    return new Op(this.bucket, this.key, { ...this.#fields, ...fields }, this.#handle, namesExpiry);
+  }
+
+  /**
+   * The expiry that a put names itself wins over that of `transact`, and that wins over the handle's.
+   * @param {Options} options of `transact` @param {Register<unknown>} [seen]
+   */
+  withExpiry(options, seen) {
+    if (!('put' in this.#fields) || this.#namesExpiry) return this;
+    const { ttl_ms, ...fields } = this.#fields;
+    const expiry = chooseExpiry('transact', { ttl_ms, ...options }, Boolean(seen?.version), Boolean(seen?.expiresMs));
+    return new Op(this.bucket, this.key, { ...fields, ...expiry }, this.#handle);
   }
 }
 
@@ -86,7 +107,8 @@ export const op = Object.freeze({
     checkCount('op.put', [...arguments], 4);
     const name = named(bucket, key);
     const put = toBytes('value', name.handle ? name.handle.codec.encode(value) : value, 0, 8 << 20);
-    return name.with({ put, ...fieldsOf('op_put', name.handle, options) });
+    const fields = fieldsOf('op_put', name.handle, options);
+    return name.with({ put, ...fields }, 'keep_ttl' in fields || typeof options?.ttlMs === 'number');
   },
 
   /** @param {unknown} bucket @param {Data} key @param {number | bigint} [amount] @param {Options} [options] */

@@ -4,6 +4,7 @@
 import { isUint8Array } from 'node:util/types';
 import { hiddenNames } from './arguments.js';
 import { errorOf } from './errors.js';
+import { numberText } from './json.js';
 import { OF_QUERY, protocolName, toBytes } from './options.js';
 
 /** @import { Codec } from '../index.js' */
@@ -31,15 +32,12 @@ function scalarText(subject, value, advice) {
   if (typeof value === 'number' && !Number.isFinite(value)) {
     throw errorOf('bad_request', `${subject} is ${value}, which JSON does not have`);
   }
-  return JSON.stringify(value);
+  return typeof value === 'number' ? numberText(value) : JSON.stringify(value);
 }
 
 /** @param {string} field @param {unknown} value */
 function equalityText(field, value) {
   const subject = `the field '${field}' of 'where'`;
-  if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER && Math.abs(value) <= 2 ** 64) {
-    throw errorOf('bad_request', `${subject} may have been rounded to another id; from 2^53 on, give a BigInt`);
-  }
   const advice = 'it takes a string, a number, a boolean, or MISSING for a null or missing field';
   return `${JSON.stringify(field)}:${scalarText(subject, value, advice)}`;
 }

@@ -5,6 +5,7 @@ import { refuseSurplus } from './arguments.js';
 import { now } from './clock.js';
 import { drop } from './drop.js';
 import { Conflict, Timeout, errorOf, incompleteWarner } from './errors.js';
+import { chooseExpiry, refuseOwnWrite, runOn } from './functions.js';
 import { AnyTtl, anyTtl, checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
 import { manyRegisters } from './batches/register_many.js';
 import { RegisterWrite } from './register_write.js';
@@ -144,7 +145,7 @@ export class Registers {
 
   /** @type {Api['modify']} */
   async modify(bucket, key, change, options) {
-    const { ttl_ms: ttlMs, timeout_ms: timeoutMs = this.#timeoutMs } = protocolOptions('register_modify', options);
+    const { timeout_ms: timeoutMs = this.#timeoutMs, ...expiry } = protocolOptions('register_modify', options);
     /** @type {[Buffer, Buffer]} */
     const names = [toBytes('bucket', bucket, 1, 255), toBytes('key', key, 1, 1024)];
     const deadline = now() + checkTimeout(timeoutMs);
@@ -155,7 +156,7 @@ export class Registers {
         await turn.take(latest, round === 1 ? FIRST_TURN_MS : Infinity);
         const begun = now();
         if (begun >= latest) throw errorOf('timeout', `others kept changing the register for ${timeoutMs} ms`);
-        const done = await this.#modifyOnce(names, change, ttlMs, deadline);
+        const done = await this.#modifyOnce(names, change, expiry, deadline);
         if (done) return done;
         latest = deadline - Math.min(now() - begun, PAUSE_MS_MAX);
         await sleep(Math.max(Math.min(backoffMs(round), latest - now()), 0));
@@ -192,8 +193,10 @@ export class Registers {
 
   /** @type {Api['drop']} */
   async drop(bucket, options) {
-    return drop((sent) => this.#request(null, sent), bucket,
-      { ...protocolOptions('register_drop', options), registers: true });
+    const [name, checked] = [toBytes('bucket', bucket, 1, 255), protocolOptions('register_drop', options)];
+    const prefix = checked.prefix ?? Buffer.alloc(0);
+    refuseOwnWrite(this.#callers, (own) => own.bucket.equals(name) && own.key.subarray(0, prefix.length).equals(prefix));
+    return drop((sent) => this.#request(null, sent), name, { ...checked, registers: true });
   }
 
   get #client() {
@@ -205,26 +208,29 @@ export class Registers {
    * @param {Options | undefined} options @param {(answer: Answer) => T} resultOf
    */
   #write(method, names, params, options, resultOf) {
-    return this.#request(names, protocolOptions(method, options))
-      .register(method, params, resultOf, new RegisterWrite(this.#callers));
+    const request = this.#request(names, protocolOptions(method, options));
+    refuseOwnWrite(this.#callers, (own) => own.bucket.equals(Buffer.from(names[0])) && own.key.equals(Buffer.from(names[1])));
+    return request.register(method, params, resultOf, new RegisterWrite(this.#callers));
   }
 
   /**
    * Returns nothing after a conflict.
    * @param {[Buffer, Buffer]} names @param {Parameters<Api['modify']>[2]} change
-   * @param {number | undefined} ttlMs @param {number} deadline
+   * @param {Options} expiry @param {number} deadline
    */
-  async #modifyOnce(names, change, ttlMs, deadline) {
+  async #modifyOnce(names, change, expiry, deadline) {
     const left = () => ({ timeoutMs: Math.max(Math.floor(deadline - now()), 1) });
-    const { value: old, version: ifMatch } = await this.get(...names, left());
-    const changed = await inTime(change(old), deadline, 'the function of modify');
+    const { value: old, version: ifMatch, expiresMs } = await this.get(...names, left());
+    const changed = await runOn(this.#callers, [{ bucket: names[0], key: names[1] }],
+      () => inTime(change(old), deadline, 'the function of modify'));
     if (changed === undefined) throw new TypeError('the function of modify must return a value, or null to delete');
     if (changed === null && old === null) return { value: null, version: 0 };
     if (now() >= deadline) throw errorOf('timeout', 'modify had no time left to write');
     try {
       if (changed === null) return { value: null, ...await this.delete(...names, { ifMatch, ...left() }) };
       const value = toBytes('value', changed, 0, 8 << 20);
-      return { value, ...await this.put(...names, value, { ifMatch, ttlMs: ttlMs && anyTtl(ttlMs), ...left() }) };
+      const { keep_ttl: keepTtl, ttl_ms: ttlMs } = chooseExpiry('modify', expiry, old !== null, Boolean(expiresMs));
+      return { value, ...await this.put(...names, value, { ifMatch, keepTtl, ttlMs: ttlMs && anyTtl(ttlMs), ...left() }) };
     } catch (error) {
       if (!(error instanceof Conflict)) throw error;
     }

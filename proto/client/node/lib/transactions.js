@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './clock.js';
 import { Conflict, ShoalError, errorOf } from './errors.js';
+import { refuseOwnWrite, runOn } from './functions.js';
 import { placesOf, toOps, toReads } from './ops.js';
 import { checkTimeout, protocolOptions } from './options.js';
 import { RegisterWrite } from './register_write.js';
@@ -60,13 +61,13 @@ function blame(error, ops, place) {
 /**
  * Returns the ops to send, each with its place in `ops` if it has one. The registers that were read come first, with
  * their versions as conditions. So the conflict of a later op proves them unchanged.
- * @param {Op[]} ops @param {Op[]} reads @param {Register<unknown>[]} seen
+ * @param {Op[]} ops @param {Op[]} reads @param {Register<unknown>[]} seen @param {Options} expiry
  */
-function guard(ops, reads, seen) {
+function guard(ops, reads, seen, expiry) {
   const places = placesOf(ops);
   const guarded = reads.map((read, index) => {
     const place = places.get(read.name);
-    const op = place === undefined ? read : ops[place];
+    const op = place === undefined ? read : ops[place].withExpiry(expiry, seen[index]);
     if (op.hasCondition) {
       throw new TypeError(`op ${place} of the plan may have no condition, because transact has read its register; ` +
         'test the value in the plan instead');
@@ -74,7 +75,7 @@ function guard(ops, reads, seen) {
     places.delete(read.name);
     return { place, op: op.with({ if_match: seen[index].version }) };
   });
-  return [...guarded, ...[...places.values()].map((place) => ({ place, op: ops[place] }))];
+  return [...guarded, ...[...places.values()].map((place) => ({ place, op: ops[place].withExpiry(expiry) }))];
 }
 
 export class Transactions {
@@ -114,7 +115,8 @@ export class Transactions {
   /** @param {unknown} names @param {(...values: any) => unknown} plan @param {Options} [options] */
   async transact(names, plan, options) {
     const reads = toReads(names);
-    const timeoutMs = checkTimeout(protocolOptions('register_snapshot', options).timeout_ms ?? this.#timeoutMs);
+    const { timeout_ms, ...expiry } = protocolOptions('register_modify', options);
+    const timeoutMs = checkTimeout(timeout_ms ?? this.#timeoutMs);
     const deadline = now() + timeoutMs;
     const lastRound = deadline - RESERVE * timeoutMs;
     const left = () => {
@@ -125,9 +127,11 @@ export class Transactions {
     for (;;) {
       const begun = now();
       const seen = await this.#read(reads, left());
-      const planned = await inTime(plan(...seen.map(({ value }) => value)), deadline, 'the plan of transact');
-      const ops = toOps(planned, 'the plan must return');
-      if (ops.length === 0 || await this.#commitUnlessChanged(ops, reads, seen, left())) return;
+      const ops = await runOn(this.#callers, reads, async () => { // A plan may be a generator.
+        const planned = await inTime(plan(...seen.map(({ value }) => value)), deadline, 'the plan of transact');
+        return toOps(planned, 'the plan must return');
+      });
+      if (ops.length === 0 || await this.#commitUnlessChanged(ops, reads, seen, expiry, left())) return;
       const ended = now();
       if (ended >= lastRound) throw errorOf('timeout', `others kept changing the registers for ${timeoutMs} ms`);
       await sleep(pauseMs(ended - begun, lastRound - ended));
@@ -139,15 +143,15 @@ export class Transactions {
     if (reads.length === 0) return [];
     const found = await this.#send('register_snapshot', reads, options,
       ({ results }) => reads.map((_, index) => registerOf(results[index])));
-    return found.map((register, index) => reads[index].handle?.decoded(register) ?? register);
+    return found.map((register, index) => reads[index].handle?.decoded(reads[index].key, register) ?? register);
   }
 
   /**
    * Returns false if a register has changed since it was read. Nothing was applied then.
-   * @param {Op[]} ops @param {Op[]} reads @param {Register<unknown>[]} seen @param {Options} options
+   * @param {Op[]} ops @param {Op[]} reads @param {Register<unknown>[]} seen @param {Options} expiry @param {Options} options
    */
-  async #commitUnlessChanged(ops, reads, seen, options) {
-    const guarded = guard(ops, reads, seen);
+  async #commitUnlessChanged(ops, reads, seen, expiry, options) {
+    const guarded = guard(ops, reads, seen, expiry);
     try {
       await this.#send('register_commit', guarded.map(({ op }) => op), options, () => undefined);
       return true;
@@ -173,6 +177,8 @@ export class Transactions {
     if (ops.some(({ handle }) => handle && handle.registers !== this.#registers)) {
       throw new TypeError('a bucket handle belongs to another client');
     }
+    refuseOwnWrite(this.#callers,
+      ({ bucket, key }) => ops.some((op) => op.writes && op.bucket.equals(bucket) && op.key.equals(key)));
     const items = ops.map(({ item }) => item);
     return this.#request(options).transaction(homeOf(items), (connection) => obstacleAt(connection, items))
       .register(method, [items], resultOf, method === 'register_commit' ? new RegisterWrite(this.#callers) : undefined);

@@ -2,6 +2,7 @@
 // getMany, putMany and deleteMany of registers. As in many.js, each key is a request of its own, and
 // all arguments are checked before the first is sent.
 import { ShoalError, errorOf } from '../errors.js';
+import { refuseOwnWrite } from '../functions.js';
 import { batcher } from './bundle.js';
 import { several, settle, throwIfFailed } from './many.js';
 import { checkTimeout, protocolOptions, toBytes, toInt64 } from '../options.js';
@@ -67,6 +68,9 @@ export async function manyRegisters({ newRequest, callers }, method, resultOf, b
   const unconditional = Object.fromEntries(Object.entries(shared).filter(([option]) => !option.startsWith('if_')));
   const items = several(given).map((each) => itemOf(method, each));
   checkTimeout(shared.timeout_ms ?? 1);
+  if (method !== 'register_get') {
+    refuseOwnWrite(callers, (own) => own.bucket.equals(name) && items.some(({ key }) => key.equals(own.key)));
+  }
   const caller = method === 'register_get' ? undefined : callers.take();
   const batch = batcher(items.length);
   const run = (/** @type {Item} */ { key, value, own }) => {

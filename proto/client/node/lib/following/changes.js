@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Makes the changes that a follower gives to the program from the entries of a page.
 import { nameOf, valueOfItems } from '../data_types.js';
-import { errorOf } from '../errors.js';
+import { undecodable } from '../errors.js';
 import { exact } from '../options.js';
 
 /** @import { Item, KeyChange, Register } from '../../index.js' */
@@ -51,9 +51,7 @@ function expiryOf(items, isPlain) {
  * @param {any} change @param {any} cause
  */
 function undecoded(change, cause) {
-  const { bucket, key } = change;
-  const message = `the codec cannot decode a value of the key ${JSON.stringify(String(key))}: ${cause?.message ?? cause}`;
-  change.error = Object.assign(errorOf('undecodable', message, { bucket, key }), { cause });
+  change.error = undecodable(change.bucket, change.key, cause);
   for (const name of ['values', 'value', 'items']) {
     Object.defineProperty(change, name, { enumerable: true, get() { throw change.error; } });
   }
