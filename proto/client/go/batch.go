@@ -69,6 +69,9 @@ func (g *Registers) GetMany(ctx context.Context, keys []string, opts ...Option) 
 // [Bucket.GetMany]. No key may occur twice. It takes [IfAbsent], [IfExists], [TTL] and [KeepTTL].
 func (g *Registers) PutMany(ctx context.Context, items []Item, opts ...Option) ([]uint64, error) {
 	r, err := g.request(ctx, "Registers.PutMany", opts, forRegisterPut&^(1<<optIfMatch))
+	if err == nil {
+		err = g.refuseOwnWrites(items)
+	}
 	return many(r, err, methodRegPut, items, 1<<optIfMatch, (*parser).version,
 		func(r *request, _ *writePlace) (uint64, *Error) { return r.writeRegister(methodRegPut) })
 }
@@ -76,8 +79,22 @@ func (g *Registers) PutMany(ctx context.Context, items []Item, opts ...Option) (
 // DeleteMany deletes any number of registers, like [Registers.PutMany]. It takes [IfExists].
 func (g *Registers) DeleteMany(ctx context.Context, items []Item, opts ...Option) ([]uint64, error) {
 	r, err := g.request(ctx, "Registers.DeleteMany", opts, forRegisterWrite&^(1<<optIfMatch))
+	if err == nil {
+		err = g.refuseOwnWrites(items)
+	}
 	return many(r, err, methodRegDelete, items, 1<<optIfMatch, (*parser).version,
 		func(r *request, _ *writePlace) (uint64, *Error) { return r.writeRegister(methodRegDelete) })
+}
+
+func (g *Registers) refuseOwnWrites(items []Item) *Error {
+	return g.client.functions.refuseOwnWrite(func(own keyName) bool {
+		for i := 0; own.bucket == g.bucket && i < len(items); i++ {
+			if items[i].Key == own.key {
+				return true
+			}
+		}
+		return false
+	})
 }
 
 func itemsOf(keys []string) []Item {

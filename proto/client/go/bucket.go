@@ -129,16 +129,20 @@ func (b *Bucket) Delete(ctx context.Context, key string, opts ...Option) (Writte
 // wrapped in an [Error] with the code "merge_failed". So merge cannot enforce a limit, such as the
 // size of a cart; [Registers.Modify] can.
 //
-// Update takes the write options, [LWW], [TTL] and [ReturnValues].
+// If merge returns nil, nil, Update fails with [ErrBadRequest]; an empty value is []byte{}. It also fails so if
+// a value expires, and neither [KeepTTL], [TTL] nor the bucket's section says what becomes of that expiry.
+//
+// Update also takes the write options, [LWW] and [ReturnValues].
 func (b *Bucket) Update(ctx context.Context, key string, merge func(values [][]byte) ([]byte, error),
 	opts ...Option) (Written, error) {
-	first, err := b.keyRequest(ctx, "Bucket.Update", key, opts, forPut&^(1<<optOverwrite))
+	first, err := b.keyRequest(ctx, "Bucket.Update", key, opts, forPut&^(1<<optOverwrite)|1<<optKeepTTL)
 	if err == nil && merge == nil {
 		err = badRequest("the merge function of Update is nil")
 	}
 	if err != nil {
 		return Written{}, first.finish(err)
 	}
+	first.options.restoreTTL(&b.handle)
 	written, failure := first.update(merge)
 	return written, first.report(failure)
 }
@@ -158,10 +162,9 @@ func (first *request) update(merge func([][]byte) ([]byte, error)) (Written, err
 	}
 	for round := 0; round == 0 || round < updateRounds && written.Siblings > 1; round++ {
 		var seen Object
+		var told lifetimes
 		if err = c.sleep(ctx, c.randomUpTo(2*time.Millisecond*(1<<round-1))); err == nil {
-			read := first.anew()
-			read.options.set &= forGet
-			seen, err = read.get()
+			seen, told, err = first.anew().getForUpdate()
 		}
 		if err != nil {
 			return Written{}, err.inRound(round)
@@ -172,8 +175,11 @@ func (first *request) update(merge func([][]byte) ([]byte, error)) (Written, err
 		} else if refusal != nil {
 			return Written{}, (&Error{Code: "merge_failed", Message: refusal.Error(), cause: refusal}).inRound(round)
 		}
-		if err = checkValue(value); err == nil {
-			write := first.anew()
+		write := first.anew()
+		if err = checkResult("Update", value); err == nil {
+			err = write.options.chooseExpiryOfUpdate(len(seen.Values) > 0, told)
+		}
+		if err == nil {
 			write.value = value
 			write.options.putContext(seen.Context)
 			write.options.set &^= 1<<optR | 1<<optPR
@@ -184,6 +190,17 @@ func (first *request) update(merge func([][]byte) ([]byte, error)) (Written, err
 		}
 	}
 	return written, nil
+}
+
+func (r *request) getForUpdate() (seen Object, told lifetimes, _ *Error) {
+	r.options.set &= forGet
+	r.options.put(optHead, 0)
+	answer, err := r.do(methodGet)
+	told, err = parse(r, answer, err, func(p *parser, r *request, answer value) lifetimes {
+		seen = p.object(r, answer)
+		return p.lifetimes(answer)
+	})
+	return seen, told, err
 }
 
 // anew returns a copy of a request that has not been sent, with a timeout of its own.

@@ -6,7 +6,18 @@ package shoal
 
 import "math/bits"
 
-const ofConditions optionSet = 1<<optIfMatch | 1<<optIfAbsent | 1<<optIfExists
+const (
+	ofConditions optionSet = 1<<optIfMatch | 1<<optIfAbsent | 1<<optIfExists
+	ofExpiry     optionSet = 1<<optTTL | 1<<optKeepTTL
+)
+
+// An expiry is kept apart from an op's other options, because Transact may replace it.
+type expiry struct {
+	set   optionSet
+	ttlMS int64
+}
+
+func (o *options) expiry() expiry { return expiry{o.set & ofExpiry, o.numbers[optTTL]} }
 
 // A Name stands for one register in [Client.Snapshot] or [Client.Transact]. [Registers.Named] makes it.
 type Name struct {
@@ -24,8 +35,11 @@ func (g *Registers) Named(key string) Name { return Name{g, key} }
 // It uses the [TTL] of its Registers, but not their [Timeout]. It never changes, so you can use it again.
 type Op struct {
 	name       Name
-	fields     []byte // its change and its options, encoded
+	fields     []byte // its change and its options, encoded, except for the expiry
 	fieldCount int
+	expiry     expiry
+	puts       bool
+	writes     bool
 	given      optionSet
 	err        *Error
 }
@@ -33,7 +47,9 @@ type Op struct {
 // OpPut is like [Registers.Put]. It takes a condition, [TTL] and [KeepTTL], and copies the value.
 func OpPut(registers *Registers, key string, value []byte, opts ...Option) Op {
 	change := appendBytes(appendName(nil, "put"), value)
-	return newOp("OpPut", Name{registers, key}, change, opts, ofConditions|1<<optTTL|1<<optKeepTTL)
+	op := newOp("OpPut", Name{registers, key}, change, opts, ofConditions|ofExpiry)
+	op.puts = true
+	return op
 }
 
 // OpAdd is like [Registers.Add]. It takes a condition, [Min], [Max] and [TTL]. A sum out of bounds is a
@@ -66,7 +82,7 @@ func OpCheck(registers *Registers, key string, condition Option) Op {
 
 // newOp takes the change as one encoded field, or nil.
 func newOp(call string, name Name, change []byte, opts []Option, allowed optionSet) Op {
-	op := Op{name: name, fields: change, fieldCount: oneIf(change != nil)}
+	op := Op{name: name, fields: change, fieldCount: oneIf(change != nil), writes: change != nil}
 	if name.registers == nil {
 		return op
 	}
@@ -78,6 +94,7 @@ func newOp(call string, name Name, change []byte, opts []Option, allowed optionS
 	if bits.OnesCount64(uint64(op.given&ofConditions)) > 1 {
 		op.err = badRequest("%s takes only one of the conditions IfVersion, IfAbsent and IfExists", call)
 	}
+	op.expiry, o.set = o.expiry(), o.set&^ofExpiry
 	encoded := o.appendTo(nil)
 	_, count, headBytes := head(encoded)
 	op.fields, op.fieldCount = append(op.fields, encoded[headBytes:]...), op.fieldCount+int(count)
@@ -90,6 +107,20 @@ func (op Op) ifVersion(version uint64) Op {
 	op.fields = appendInt(appendName(fields, optionNames[optIfMatch].wire), int64(version))
 	op.fieldCount++
 	return op
+}
+
+// withExpiry returns the op as Transact sends it, whose options o are. The expiry that a put names itself wins
+// over that of the call, and that wins over the TTL of its Registers.
+func (op Op) withExpiry(o options, seen Register) (Op, *Error) {
+	if !op.puts || op.given&ofExpiry != 0 {
+		return op, nil
+	}
+	if op.expiry.set != 0 {
+		o.putDefault(optTTL, op.expiry.ttlMS)
+	}
+	err := o.chooseExpiry("Transact", seen.Version != 0, !seen.Expires.IsZero())
+	op.expiry = o.expiry()
+	return op, err
 }
 
 // register is only for an op that has passed check.
@@ -111,7 +142,13 @@ func (op *Op) check(c *Client) *Error {
 }
 
 func (op *Op) appendTo(b []byte) []byte {
-	b = appendMap(b, 2+op.fieldCount)
+	b = appendMap(b, 2+op.fieldCount+bits.OnesCount64(uint64(op.expiry.set)))
+	if op.expiry.set&(1<<optTTL) != 0 {
+		b = appendInt(appendName(b, optionNames[optTTL].wire), op.expiry.ttlMS)
+	}
+	if op.expiry.set&(1<<optKeepTTL) != 0 {
+		b = append(appendName(b, optionNames[optKeepTTL].wire), 0xc3) // true
+	}
 	b = appendBytes(appendName(b, "bucket"), op.name.registers.bucket)
 	b = appendBytes(appendName(b, "key"), op.name.key)
 	return append(b, op.fields...)

@@ -118,7 +118,9 @@ func ExpiresAt(t time.Time) Option {
 	return Option{id: optExpires, number: most(t.UnixMilli(), 1)}
 }
 
-// KeepTTL makes a register's new value expire when the old one would have.
+// KeepTTL makes a register's new value expire when the old one would have. In [Bucket.Update], it expires with
+// the last of the siblings. There, in [Registers.Modify] and in [Client.Transact], a [TTL] beside it counts only
+// for a key that has no value.
 func KeepTTL() Option { return flag(optKeepTTL, true) }
 
 // RequestID names a write, so that you can repeat it with [Retry] after the call has returned. The

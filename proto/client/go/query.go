@@ -77,6 +77,11 @@ func scalarOption(id option, value any) Option {
 	if err != nil {
 		return Option{id: id, fault: "has a value that JSON cannot carry: " + err.Error()}
 	}
+	// encoding/json writes such a float as digits, which nodes refuse as an integer of more than 64 bits.
+	if v := reflect.Indirect(reflect.ValueOf(value)); v.CanFloat() && (v.Float() >= 1<<64 || v.Float() <= -1<<63) &&
+		strings.Trim(string(text), "-0123456789") == "" {
+		text = append(text, ".0"...)
+	}
 	return Option{id: id, bytes: text}
 }
 

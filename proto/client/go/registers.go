@@ -5,6 +5,7 @@ package shoal
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 )
 
@@ -113,7 +114,12 @@ func (g *Registers) Add(ctx context.Context, key string, amount int64, opts ...O
 // again, so exactly one of the results is stored. The timeout covers all rounds.
 //
 // If change returns [DeleteRegister], the register is deleted. Any other error ends the call, and is
-// returned as it is; no round has written anything then. Modify takes [TTL] and [KeepTTL].
+// returned as it is; no round has written anything then. If it returns nil, nil, Modify fails with
+// [ErrBadRequest]; an empty value is []byte{}. So does a write that change itself makes to this register,
+// in its own goroutine.
+//
+// Modify takes [TTL] and [KeepTTL]. It needs one of them, or the TTL of these Registers, to replace a value
+// that expires.
 func (g *Registers) Modify(ctx context.Context, key string, change func(Register) ([]byte, error),
 	opts ...Option) (Register, error) {
 	whole, err := g.keyRequest(ctx, "Registers.Modify", key, opts, forAll|1<<optTTL|1<<optKeepTTL)
@@ -123,6 +129,7 @@ func (g *Registers) Modify(ctx context.Context, key string, change func(Register
 	if err != nil {
 		return Register{}, whole.finish(err)
 	}
+	whole.options.restoreTTL(&g.handle)
 	stored, failure := whole.modify(change)
 	return stored, whole.report(failure)
 }
@@ -147,13 +154,16 @@ func (whole *request) modify(change func(Register) ([]byte, error)) (Register, e
 		}
 		m, stored := methodRegPut, Register{Key: key}
 		var refusal error
-		if stored.Value, refusal = change(seen); errors.Is(refusal, DeleteRegister) {
+		c.functions.run([]keyName{{whole.bucket, key}}, func() { stored.Value, refusal = change(seen) })
+		if errors.Is(refusal, DeleteRegister) {
 			if m, stored.Value = methodRegDelete, nil; seen.Version == 0 {
 				return stored, nil
 			}
 			write.options.set &= forAll
 		} else if refusal != nil {
 			return Register{}, refusal
+		} else if mistake := write.checkChange(seen, stored.Value); mistake != nil {
+			return Register{}, mistake
 		}
 		write.value = stored.Value
 		write.options.put(optIfMatch, int64(seen.Version))
@@ -169,6 +179,14 @@ func (whole *request) modify(change func(Register) ([]byte, error)) (Register, e
 		err = c.sleep(ctx, least(c.backoff(round), lastRound-now()))
 	}
 	return Register{}, whole.outcomeOfRounds(err)
+}
+
+// checkChange checks the new value of Modify, and gives the write its expiry.
+func (r *request) checkChange(seen Register, result []byte) *Error {
+	if err := checkResult("Modify", result); err != nil {
+		return err
+	}
+	return r.options.chooseExpiry("Modify", seen.Version != 0, !seen.Expires.IsZero())
 }
 
 // lastRound is the moment from which a call that reads and then writes begins no further round. It leaves
@@ -214,6 +232,11 @@ func (p *parser) listedRegister(r *request, entry value) Register {
 // it finds, and returns that number with [ErrUnavailable].
 func (g *Registers) Drop(ctx context.Context, opts ...Option) (int, error) {
 	r, err := g.request(ctx, "Registers.Drop", opts, forAll|1<<optPrefix)
+	if err == nil {
+		err = g.client.functions.refuseOwnWrite(func(own keyName) bool {
+			return own.bucket == g.bucket && strings.HasPrefix(own.key, r.options.prefix)
+		})
+	}
 	if err != nil {
 		return 0, r.finish(err)
 	}
@@ -235,6 +258,11 @@ func (r *request) writeRegister(m *method) (uint64, *Error) {
 }
 
 func (r *request) doRegisterWrite(m *method) (value, *Error) {
+	if m != methodRegCommit { // A commit has checked its ops.
+		if err := r.client.functions.refuseOwnWrite(func(own keyName) bool { return own == keyName{r.bucket, r.key} }); err != nil {
+			return nil, err
+		}
+	}
 	if !r.urgent {
 		turn := r.client.join(lineName{toWriteRegister, r.bucket, r.key}, r.term)
 		defer turn.leave(true)

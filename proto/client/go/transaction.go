@@ -67,12 +67,16 @@ func (c *Client) Snapshot(ctx context.Context, names []Name, opts ...Option) ([]
 // does, and [ConflictIndex] refers to the ops that plan has returned. But the named registers are tested first,
 // so a failed bound of one of them is reported even if an earlier op would fail too.
 //
+// Transact also takes [TTL] and [KeepTTL], for each [OpPut] that has neither. If such an op would replace a
+// named register that expires, and its Registers have no TTL either, Transact fails with [ErrBadRequest]. So
+// does a write that plan itself makes to a named register, in its own goroutine.
+//
 // If plan returns no ops, Transact succeeds and changes nothing. An error of plan ends the call, and is
 // returned as it is; no round has written anything then. plan never runs again after a commit that may
 // have been applied.
 func (c *Client) Transact(ctx context.Context, names []Name, plan func([]Register) ([]Op, error),
 	opts ...Option) error {
-	whole, err := c.transaction(ctx, "Client.Transact", opts, forAll)
+	whole, err := c.transaction(ctx, "Client.Transact", opts, forAll|ofExpiry)
 	var reads []Op
 	if err == nil && plan == nil {
 		err = badRequest("the plan of Transact is nil")
@@ -132,6 +136,7 @@ func (c *Client) readsOf(names []Name) ([]Op, *Error) {
 // byte order, because that one decides the transaction.
 func (whole *request) withItems(items []Op) *request {
 	r := *whole
+	r.options.set &^= ofExpiry // Those of Transact are for its ops.
 	r.more = appendArray(nil, len(items))
 	for i := range items {
 		r.more = items[i].appendTo(r.more)
@@ -144,7 +149,17 @@ func (whole *request) withItems(items []Op) *request {
 
 func (whole *request) commit(ops []Op) *Error {
 	r := whole.withItems(ops)
-	_, err := r.doRegisterWrite(methodRegCommit)
+	err := r.client.functions.refuseOwnWrite(func(own keyName) bool {
+		for i := range ops {
+			if ops[i].writes && ops[i].register() == own {
+				return true
+			}
+		}
+		return false
+	})
+	if err == nil {
+		_, err = r.doRegisterWrite(methodRegCommit)
+	}
 	return r.outcome(err)
 }
 
@@ -167,14 +182,20 @@ func (whole *request) snapshot(reads []Op) ([]Register, *Error) {
 }
 
 func (whole *request) transact(reads []Op, plan func([]Register) ([]Op, error)) error {
-	c := whole.client
+	c, names := whole.client, make([]keyName, len(reads))
+	for i := range reads {
+		names[i] = reads[i].register()
+	}
 	for {
 		begun := now()
 		seen, err := whole.snapshot(reads)
 		if err != nil {
 			return err
 		}
-		ops, refusal := plan(append([]Register(nil), seen...)) // A copy, because plan may sort or change it.
+		var ops []Op
+		var refusal error
+		copied := append([]Register(nil), seen...) // plan may sort or change it.
+		c.functions.run(names, func() { ops, refusal = plan(copied) })
 		if refusal != nil || len(ops) == 0 {
 			return refusal
 		}
@@ -215,13 +236,17 @@ func (whole *request) commitIfUnchanged(ops, reads []Op, seen []Register) (outda
 				return false, badRequest("Transact has read its register and gives it a condition, so it may "+
 					"have none").ofItem("op", at)
 			}
+			if op, err = op.withExpiry(whole.options, seen[i]); err != nil {
+				return false, err.ofItem("op", at)
+			}
 			delete(places, op.register())
 		}
 		sent, origins = append(sent, op.ifVersion(seen[i].Version)), append(origins, origin)
 	}
 	for i := range ops {
 		if _, unread := places[ops[i].register()]; unread {
-			sent, origins = append(sent, ops[i]), append(origins, i)
+			op, _ := ops[i].withExpiry(whole.options, Register{}) // Only a known expiry is a reason to fail.
+			sent, origins = append(sent, op), append(origins, i)
 		}
 	}
 	err = whole.commit(sent)

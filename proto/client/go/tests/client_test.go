@@ -227,7 +227,7 @@ func TestARefusalSaysWhatEarlierRoundsHaveStored(t *testing.T) {
 		if seen.Version > 0 {
 			return nil, full
 		}
-		return []byte("mine"), failure(g.Put(ctx, "k", []byte("theirs")))
+		return []byte("mine"), elsewhere(func() error { return failure(g.Put(ctx, "k", []byte("theirs"))) })
 	})), full)
 	same(t, string(must(g.Get(ctx, "k")).Value), "theirs")
 }

@@ -178,7 +178,7 @@ func TestTransactBeginsAgainIfAnyRegisterHasChanged(t *testing.T) {
 	reused, rounds := ops{shoal.OpAdd(s.orders, "count", 1), shoal.OpAdd(s.stock, keys[0], 10)}, 0
 	check(s.db.Transact(ctx, names, func(seen []shoal.Register) ([]shoal.Op, error) {
 		if rounds++; rounds <= len(keys) {
-			must(s.stock.Put(ctx, keys[rounds-1], digits(5)))
+			check(elsewhere(func() error { return failure(s.stock.Put(ctx, keys[rounds-1], digits(5))) }))
 		} else if rounds > len(keys)+1 {
 			return nil, errors.New("no register has changed, but the plan runs again")
 		}
@@ -210,7 +210,7 @@ func TestTransactEndsWithItsContext(t *testing.T) {
 	s := newShop(t)
 	outrun := func(ending context.Context, then func()) error {
 		return s.db.Transact(ending, []shoal.Name{s.stock.Named("k")}, func([]shoal.Register) ([]shoal.Op, error) {
-			must(s.stock.Put(ctx, "k", []byte("other")))
+			check(elsewhere(func() error { return failure(s.stock.Put(ctx, "k", []byte("other"))) }))
 			then()
 			return ops{shoal.OpPut(s.stock, "k", []byte("own"))}, nil
 		}, patient)
@@ -254,17 +254,17 @@ func TestTheHolderFencesACommit(t *testing.T) {
 	lock := must(s.orders.Lock(ctx, "lock", time.Hour))
 	defer lock.Unlock(ctx)
 	lock.Holder()[0]++ // It is a copy.
-	write := func(value string, meanwhile func()) error {
+	write := func(value string, meanwhile func() error) error {
 		return s.db.Transact(ctx, []shoal.Name{s.orders.Named("lock")}, func(seen []shoal.Register) ([]shoal.Op, error) {
 			if !bytes.Equal(seen[0].Value, lock.Holder()) {
 				return nil, shoal.ErrLockLost
 			}
-			meanwhile()
-			meanwhile = func() {}
+			check(elsewhere(meanwhile))
+			meanwhile = func() error { return nil }
 			return ops{shoal.OpPut(s.stock, "k", []byte(value))}, nil
 		}, patient)
 	}
-	same(t, write("renewed", func() { must(s.orders.Touch(ctx, "lock", time.Hour)) }), nil)
-	is(t, write("lost", func() { must(s.orders.Put(ctx, "lock", []byte("another"))) }), shoal.ErrLockLost)
+	same(t, write("renewed", func() error { return failure(s.orders.Touch(ctx, "lock", time.Hour)) }), nil)
+	is(t, write("lost", func() error { return failure(s.orders.Put(ctx, "lock", []byte("another"))) }), shoal.ErrLockLost)
 	same(t, s.values(s.stock.Named("k")), "renewed")
 }

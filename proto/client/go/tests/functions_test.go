@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tests
+
+import (
+	"testing"
+	"time"
+
+	"shoal.invalid/shoal"
+)
+
+// elsewhere makes a write in another goroutine, as a competitor of a running function would.
+func elsewhere(write func() error) error {
+	done := make(chan error)
+	go func() { done <- write() }()
+	return <-done
+}
+
+func TestAChangedRegisterGetsTheExpiryThatIsNamed(t *testing.T) {
+	db, value := cluster.Client(t), []byte("new")
+	g := db.Registers(t.Name(), patient, shoal.TTL(2*time.Hour))
+	hours := func(key string) int {
+		if expires := must(g.Get(ctx, key)).Expires; !expires.IsZero() {
+			return int(time.Until(expires).Round(time.Hour).Hours())
+		}
+		return 0
+	}
+	modify := func(key string, option shoal.Option) error {
+		return failure(g.Modify(ctx, key, func(shoal.Register) ([]byte, error) { return value, nil }, option))
+	}
+	transact := func(key string, option shoal.Option) error {
+		return db.Transact(ctx, []shoal.Name{g.Named(key)}, planning(shoal.OpPut(g, key, value)), option, patient)
+	}
+	for _, change := range []func(string, shoal.Option) error{modify, transact} {
+		for expected, option := range map[[2]int]shoal.Option{{1, 2}: shoal.KeepTTL(), {0, 0}: shoal.TTL(0), {2, 2}: {}} {
+			must(g.Put(ctx, "present", value, shoal.TTL(time.Hour)))
+			must(g.Delete(ctx, "absent"))
+			check(change("present", option))
+			check(change("absent", option))
+			same(t, [2]int{hours("present"), hours("absent")}, expected)
+		}
+	}
+}
+
+func TestUpdateKeepsAnExpiryOnlyIfAllSiblingsHaveOne(t *testing.T) {
+	b := bucket(t, shoal.W(3))
+	for key, second := range map[string]time.Duration{"expires": 2 * time.Hour, "lasts": 0} {
+		must(b.Put(ctx, key, []byte("a"), shoal.TTL(time.Hour)))
+		must(b.Put(ctx, key, []byte("b"), shoal.TTL(second)))
+		is(t, failure(b.Update(ctx, key, adding("c"))), shoal.ErrBadRequest)
+		must(b.Update(ctx, key, adding("c"), shoal.KeepTTL()))
+	}
+	is(t, failure(b.Update(ctx, "expires", adding("d"))), shoal.ErrBadRequest)
+	must(b.Update(ctx, "lasts", adding("d")))
+	must(b.Update(ctx, "expires", adding("d"), shoal.TTL(0)))
+	must(b.Update(ctx, "expires", adding("e")))
+}
+
+func TestAQueryFindsAFloatBeyond64Bits(t *testing.T) {
+	db, b := cluster.Client(t), bucket(t, shoal.W(3))
+	check(db.DeclareIndex(ctx, t.Name(), "n"))
+	must(b.Put(ctx, "k", []byte(`{"n":100000000000000000000}`)))
+	found := b.Scan(ctx, shoal.Where("n", 1e20))
+	same(t, found.Next(), true)
+	same(t, found.Err(), nil)
+}
