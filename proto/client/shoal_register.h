@@ -112,14 +112,20 @@ SHOAL_MUST_CHECK int shoal_register_add(struct shoal *shoal, struct shoal_bytes 
 
 enum shoal_change { SHOAL_CHANGE_NONE, SHOAL_CHANGE_PUT, SHOAL_CHANGE_DELETE };
 
+/* Pass this as the `ttl_ms` of a shoal_modifier to remove the register's expiry. */
+#define SHOAL_TTL_NEVER (UINT64_C(1) << 62)
+
 struct shoal_modifier {
     /* Decides what becomes of the register, and may be called several times. For a put it sets
      * `ret_value`, whose bytes must live until its next call or the end of shoal_register_modify.
-     */
+     * If it does not, the call returns SHOAL_E_ARGUMENT. A write of this register that it makes
+     * through the same handle returns SHOAL_E_OWN_WRITE. */
     enum shoal_change (*decide)(void *context, const struct shoal_register *old,
                                 struct shoal_bytes *ret_value);
     void *context;
-    uint64_t ttl_ms;     /* of the put; 0: the register never expires */
+    /* The put's ttl, SHOAL_TTL_KEEP or SHOAL_TTL_NEVER. With 0, the put may replace only a value
+     * that never expires. Otherwise the call returns SHOAL_E_EXPIRY, and changes nothing. */
+    uint64_t ttl_ms;
     uint32_t timeout_ms; /* 0: SHOAL_TIMEOUT_MS_DEFAULT */
 };
 

@@ -241,6 +241,41 @@ int shoal_register_add(struct shoal *shoal, struct shoal_bytes bucket, struct sh
     return call_register(shoal, &request, options, ret_reply);
 }
 
+bool handle_is_deciding(const struct shoal *shoal, struct shoal_bytes bucket,
+                        struct shoal_bytes key, bool is_prefix)
+{
+    if ((!bucket.data && bucket.size > 0) || (!key.data && key.size > 0))
+        return false; /* The request's own check reports this. */
+    for (const struct deciding *each = shoal->deciding; each; each = each->outer) {
+        const size_t compared = is_prefix ? MIN(key.size, each->key.size) : each->key.size;
+
+        if (bytes_equal(each->bucket, bytes_of(bucket.data, bucket.size)) &&
+            bytes_equal(bytes_of(each->key.data, compared), bytes_of(key.data, key.size)))
+            return true;
+    }
+    return false;
+}
+
+/* Calls `decide`, and checks that its change loses nothing by accident. */
+static int decide(struct shoal *shoal, const struct shoal_modifier *modifier,
+                  const struct shoal_register *old, struct shoal_register_request *write,
+                  enum shoal_change *ret_change)
+{
+    static const char not_set;
+    const struct deciding deciding = {bytes_of(write->bucket.data, write->bucket.size),
+                                      bytes_of(write->key.data, write->key.size), shoal->deciding};
+
+    write->value = shoal_view(&not_set, 0);
+    shoal->deciding = &deciding;
+    *ret_change = modifier->decide(modifier->context, old, &write->value);
+    shoal->deciding = deciding.outer;
+    if (*ret_change != SHOAL_CHANGE_PUT)
+        return (unsigned)*ret_change > SHOAL_CHANGE_DELETE ? SHOAL_E_ARGUMENT : 0;
+    if ((const void *)write->value.data == &not_set)
+        return SHOAL_E_ARGUMENT;
+    return old->expires_ms && !modifier->ttl_ms ? SHOAL_E_EXPIRY : 0;
+}
+
 /* Makes one attempt of shoal_register_modify: a get, and at most one write. */
 static int modify_once(struct shoal *shoal, struct shoal_register_request write,
                        const struct shoal_modifier *modifier, struct shoal_reply *ret_reply)
@@ -249,15 +284,14 @@ static int modify_once(struct shoal *shoal, struct shoal_register_request write,
     CLEANUP(shoal_reply_fini) struct shoal_reply seen = {0};
     enum shoal_change change = SHOAL_CHANGE_NONE;
     struct shoal_register old;
-    const int r = shoal_register_get(shoal, write.bucket, write.key, &timeout, &seen);
+    int r = shoal_register_get(shoal, write.bucket, write.key, &timeout, &seen);
 
     if (r)
         return r;
     old = shoal_register_of(&seen);
-    if (!seen.failed)
-        change = modifier->decide(modifier->context, &old, &write.value);
-    if ((unsigned)change > SHOAL_CHANGE_DELETE)
-        return SHOAL_E_ARGUMENT;
+    r = seen.failed ? 0 : decide(shoal, modifier, &old, &write, &change);
+    if (r)
+        return r;
     if (change == SHOAL_CHANGE_NONE || (change == SHOAL_CHANGE_DELETE && !old.exists)) {
         *ret_reply = seen;
         ret_reply->may_apply = seen.failed ? 0 : -1;
@@ -293,7 +327,8 @@ int shoal_register_modify(struct shoal *shoal, struct shoal_bytes bucket, struct
         .bucket = bucket,
         .key = key,
         .options = {.condition = SHOAL_IF_MATCH,
-                    .ttl_ms = modifier ? modifier->ttl_ms : 0,
+                    .ttl_ms =
+                        modifier && modifier->ttl_ms != SHOAL_TTL_NEVER ? modifier->ttl_ms : 0,
                     .timeout_ms = timeout_ms}};
 
     if (!shoal || !modifier || !modifier->decide || !ret_reply)

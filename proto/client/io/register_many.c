@@ -32,10 +32,11 @@ static bool is_retry(const struct shoal_register_options *options)
 static int check(const struct many *many, size_t index)
 {
     const struct shoal_register_request request = request_at(many, index);
+    const int r = handle_check_register(many->shoal, &request);
     struct shoal_request plain;
 
-    if (handle_refuses_ttl(many->shoal, request.options.ttl_ms))
-        return SHOAL_E_TTL;
+    if (r)
+        return r;
     return method_has_form(request.method, FORM_REGISTER_BATCHED)
                ? pending_check_register(&request, &plain)
                : SHOAL_E_ARGUMENT;

@@ -4,6 +4,13 @@
 #include "proto/client/io/handle.h"
 #include "proto/client/lib/transactions/requests.h"
 
+static int check_op(const void *shoal, const struct shoal_op *op)
+{
+    if (op->action != SHOAL_OP_CHECK && handle_is_deciding(shoal, op->bucket, op->key, false))
+        return SHOAL_E_OWN_WRITE;
+    return handle_refuses_ttl(shoal, op->ttl_ms) ? SHOAL_E_TTL : 0;
+}
+
 int shoal_commit_submit(struct shoal *shoal, const struct shoal_commit_request *request,
                         uint64_t *ret_id)
 {
@@ -12,8 +19,9 @@ int shoal_commit_submit(struct shoal *shoal, const struct shoal_commit_request *
 
     if (!shoal)
         return SHOAL_E_ARGUMENT;
-    if (!shoal->trusts_arguments && transactions_have_unix_time(request, shoal_unix_ms(shoal)))
-        return SHOAL_E_TTL;
+    r = transactions_check_ops(request, check_op, shoal);
+    if (r)
+        return r;
     r = client_submit_commit(&shoal->client, request, shoal_now_us(), &shoal->effects, &id);
     if (r == 0 && ret_id)
         *ret_id = id;

@@ -29,6 +29,10 @@ const char *shoal_outcome_text(int outcome)
         [SHOAL_E_TTL] = "ttl_ms " TTL_UNIX_TIME_TEXT,
         [SHOAL_E_EMPTY] = "the prefix of a drop, `before` in a scan or the id of a cluster is "
                           "empty, so it would restrict nothing; give a value, or leave it out",
+        [SHOAL_E_EXPIRY] = "the value expires, and the change would remove its expiry; set ttl_ms "
+                           "to SHOAL_TTL_KEEP, SHOAL_TTL_NEVER or a new ttl",
+        [SHOAL_E_OWN_WRITE] = "`decide` may not write its own register, because it would then run "
+                              "again; return the change instead",
     };
 
     if (outcome < 0)

@@ -10,6 +10,7 @@
 #include <shoal_batch.h>
 #include <shoal_register.h>
 #include <shoal_scan.h>
+#include <shoal_transaction.h>
 #include <shoal_types.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -384,6 +385,73 @@ static enum shoal_change append(void *context, const struct shoal_register *old,
     return race->change;
 }
 
+static enum shoal_change forget_value(void *context, const struct shoal_register *old,
+                                      struct shoal_bytes *ret_value)
+{
+    (void)context, (void)old, (void)ret_value;
+    return SHOAL_CHANGE_PUT;
+}
+
+/* Tries each way of writing its own register, and writes another. */
+static enum shoal_change write_own(void *shoal, const struct shoal_register *old,
+                                   struct shoal_bytes *ret_value)
+{
+    const struct shoal_bytes bucket = shoal_text("b"), key = shoal_text("session");
+    const struct shoal_register_request writes[] = {
+        {.method = SHOAL_REGISTER_PUT, .bucket = bucket, .key = shoal_text("sess")},
+        {.method = SHOAL_REGISTER_DELETE, .bucket = bucket, .key = key}};
+    const struct shoal_request drop = {.method = SHOAL_DROP,
+                                       .bucket = bucket,
+                                       .key = writes[0].key,
+                                       .options = {.set = SHOAL_OPTION_REGISTERS}};
+    const struct shoal_op op = {.action = SHOAL_OP_DELETE, .bucket = bucket, .key = key};
+    const struct shoal_commit_request commit = {
+        .size = sizeof(commit), .ops = &op, .op_count = 1, .op_size = sizeof(op)};
+    struct shoal_reply replies[2];
+
+    CHECK(shoal_register_call(shoal, &writes[1], replies) == SHOAL_E_OWN_WRITE);
+    CHECK(shoal_register_call_many(shoal, writes, 2, replies) == SHOAL_E_OWN_WRITE);
+    CHECK(shoal_commit_call(shoal, &commit, replies) == SHOAL_E_OWN_WRITE);
+    CHECK(shoal_call(shoal, &drop, replies) == SHOAL_E_OWN_WRITE);
+    CHECK(shoal_register_call(shoal, &writes[0], replies) == 0 && !replies[0].failed);
+    shoal_reply_fini(replies);
+    *ret_value = old->value;
+    return SHOAL_CHANGE_PUT;
+}
+
+static bool expires_after(struct shoal *shoal, const struct shoal_modifier *modifier, int outcome)
+{
+    const struct shoal_bytes bucket = shoal_text("b"), key = shoal_text("session");
+    struct shoal_reply reply = {0};
+    bool expires;
+
+    CHECK(shoal_register_modify(shoal, bucket, key, modifier, &reply) == outcome && !reply.failed);
+    shoal_reply_fini(&reply);
+    CHECK(shoal_register_get(shoal, bucket, key, NULL, &reply) == 0);
+    CHECK(shoal_register_of(&reply).value.size == 1);
+    expires = shoal_register_of(&reply).expires_ms != 0;
+    shoal_reply_fini(&reply);
+    return expires;
+}
+
+static void check_modify_loses_nothing(struct shoal *shoal)
+{
+    const struct shoal_register_options hour = {.ttl_ms = 3600000};
+    struct shoal_modifier modifier = {.decide = forget_value, .context = shoal};
+    struct shoal_reply reply = {0};
+
+    CHECK(shoal_register_put(shoal, shoal_text("b"), shoal_text("session"), shoal_text("v"), &hour,
+                             &reply) == 0);
+    shoal_reply_fini(&reply);
+    CHECK(expires_after(shoal, &modifier, SHOAL_E_ARGUMENT));
+    modifier.decide = write_own;
+    CHECK(expires_after(shoal, &modifier, SHOAL_E_EXPIRY));
+    modifier.ttl_ms = SHOAL_TTL_KEEP;
+    CHECK(expires_after(shoal, &modifier, 0));
+    modifier.ttl_ms = SHOAL_TTL_NEVER;
+    CHECK(!expires_after(shoal, &modifier, 0));
+}
+
 static void part_modify(const char *node)
 {
     const struct shoal_bytes bucket = shoal_text("b"), key = shoal_text("k");
@@ -414,6 +482,7 @@ static void part_modify(const char *node)
     CHECK(shoal_register_modify(shoal, bucket, key, &modifier, &reply) == 0);
     CHECK(strcmp(reply.code, "conflict") == 0 && reply.may_apply == 0);
     shoal_reply_fini(&reply);
+    check_modify_loses_nothing(shoal);
     shoal_close(race.rival);
     shoal_close(shoal);
 }

@@ -184,23 +184,27 @@ int transactions_add_commit(struct pending_table *table, const struct shoal_comm
                ret_pending);
 }
 
-bool transactions_have_unix_time(const struct shoal_commit_request *given, uint64_t now_ms)
+int transactions_check_ops(const struct shoal_commit_request *given,
+                           int (*check)(const void *context, const struct shoal_op *op),
+                           const void *context)
 {
     struct shoal_commit_request request;
     struct shoal_op op;
 
     if (sized_copy(given, given ? given->size : 0, COMMIT_SIZE_MIN, &request, sizeof(request)) ||
         !request.ops || request.op_count > UINT32_MAX)
-        return false;
+        return 0;
     for (size_t i = 0; i < request.op_count; i++) {
         const struct items ops = {request.ops, request.op_count, request.op_size};
+        int r;
 
         if (read_item(SHOAL_REGISTER_COMMIT, ops, i, &op))
-            return false;
-        if (ttl_looks_like_unix_time(op.ttl_ms, now_ms))
-            return true;
+            return 0;
+        r = check(context, &op);
+        if (r)
+            return r;
     }
-    return false;
+    return 0;
 }
 
 int transactions_add_snapshot(struct pending_table *table,
@@ -229,4 +233,14 @@ uint64_t transactions_item_count(const struct pending *pending)
     struct packed array;
 
     return packed_next(&items, &array) ? array.number : 0;
+}
+
+static int check_ttl(const void *now_ms, const struct shoal_op *op)
+{
+    return ttl_looks_like_unix_time(op->ttl_ms, *(const uint64_t *)now_ms) ? SHOAL_E_TTL : 0;
+}
+
+bool transactions_have_unix_time(const struct shoal_commit_request *given, uint64_t now_ms)
+{
+    return transactions_check_ops(given, check_ttl, &now_ms) != 0;
 }

@@ -18,5 +18,10 @@ MUST_CHECK int transactions_add_snapshot(struct pending_table *table,
 
 /* Whether an op's ttl_ms is meant as a point in time (ttl.h). False for a malformed request. */
 bool transactions_have_unix_time(const struct shoal_commit_request *given, uint64_t now_ms);
+/* Returns the first outcome other than 0 that `check` gives for an op. A malformed request passes,
+ * because its submission reports that. */
+MUST_CHECK int transactions_check_ops(const struct shoal_commit_request *given,
+                                      int (*check)(const void *context, const struct shoal_op *op),
+                                      const void *context);
 
 uint64_t transactions_item_count(const struct pending *pending);
