@@ -233,9 +233,9 @@ def test_registers_and_data_types_work_once_the_last_member_was_upgraded(cluster
         node.start()
     wait_until('two nodes serve', lambda: first.serves() and second.serves())
     wait_until('they have met', lambda: 'node2' not in str(
-        refused('refused', '', first.call, 'register_get', 'jobs', 'lock')))
-    refused('refused', 'node3', first.call, 'register_put', 'jobs', 'lock', b'ann')
-    refused('refused', 'node3', first.call, 'change', 'hits', 'home', 'counter', {'add': 1})
+        refused('refused', '', first.call, 'register_commit', [{'bucket': 'jobs', 'key': 'k', 'put': 'v'}])))
+    # These stores have never had registers, so their owners vote only after a comparison with all others.
+    refused('unavailable', 'node3', first.call, 'register_get', 'jobs', 'lock')
     assert features(first) == []
 
     start_unpacked([last])
