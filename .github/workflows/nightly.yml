@@ -37,7 +37,7 @@ jobs:
           node-version: 26
       - uses: actions/checkout@v7
         with:
-          fetch-depth: 0  # The suite `old-releases` builds them from the history.
+          fetch-depth: 0  # The suite `old-releases` builds two of them from the history.
       # The checkout belongs to the runner's user, and this job runs as root. A clone asks for `.git` itself.
       - run: for path in "$PWD" "$PWD/.git"; do git config --global --add safe.directory "$path"; done
       # Debian 12 has no Valkey, no SDK of OpenTelemetry and no Kubernetes control plane. The newest control

@@ -1,40 +1,29 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The real nodes and clients of earlier releases (harness/last_release.py) work beside today's.
-
-Each release takes a minute to build. So the suite `upgrade` tries only the last one, and the nightly
-suite `old-releases` has the tests that are marked `old_releases`."""
+"""The real nodes and clients of the last release (harness/last_release.py) work beside today's."""
+import asyncio
+import collections
 import contextlib
 import functools
 import importlib.util
 import itertools
 import os
 import re
-import subprocess
 import sys
-import time
 
-import msgpack
 import pytest
 
-from harness import last_release, register_history, soak_faults
-from harness.admin import wait_advice, with_admin
-from harness.backups import Backups
+from harness import go_client, last_release, purging, redis_port, register_history, soak_faults, ways
 from harness.c_programs import CC, FLAGS, WRITES_REACH_ALL, run_program
 from harness.changes import command, filled, repeating
-from harness.cluster import (SHOALD, Skipped, located, patiently, refused, shoal as tool, wait_until,
-                             wait_voting, wait_whole)
-from harness.doctor import advice_on, buckets, doctor, marks
-from harness.gateway import uuid7
-from harness.last_release import (LAST, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11,
-                                  V0_12, V0_13, V0_14, V0_15)
+from harness.cluster import SHOALD, located, refused, shoal as tool, wait_until, wait_voting, wait_whole
+from harness.doctor import buckets, doctor, marks
+from harness.gateway import Gateway
 from harness.node_client import NodeClient
+from harness.old_programs import old_shoald, old_tool, old_tree, switch
 from harness.python_client import shoal
-from harness.raw_transactions import item, value_at
+from harness.raw_transactions import value_at, wait_transactions
 from harness.regions import found, lag_ms
 from harness.reloading import differing, reload
-from harness.soak_absences import FAST, given_up, wait_given_up, wait_returned
-from harness.verdict import answer_of
-from harness.ways import Go, ways_through
 
 pytestmark = pytest.mark.upgrade
 
@@ -44,44 +33,29 @@ EVERY_OWNER = {'r': 'all', 'pr': 'all', 'sloppy': False}
 OLD_DEFAULTS = {'default_consistency': 'none', 'default_dw': 0}  # those of all releases before 1.0
 FEATURE_H = last_release.ROOT / 'node/base/feature.h'
 FEATURES = set(re.findall(r'\[FEATURE_\w+\] = "(\w+)"', FEATURE_H.read_text()))
-EARLY_FEATURES = FEATURES - {'indexes', 'transactions'}  # what a cluster with 0.6 or 0.7 can have
 
 
-def releases(*older):
-    """Runs a test with the last release, and at night also with these."""
-    nightly = [pytest.param(commit, marks=pytest.mark.old_releases) for commit in older]
-    return pytest.mark.parametrize('release', [LAST, *nightly], ids=lambda commit: commit[:7])
-
-
-@functools.cache
-def old_tree(commit):
-    tree = last_release.built(os.environ['BUILD'], commit)
-    if not tree:
-        raise Skipped(f"git's history with the commit {commit[:7]} is missing")
-    return tree
-
-
-def old_python(release):
-    name, source = f'shoal_{release}', old_tree(release) / 'proto/client/python/shoal/__init__.py'
+def old_python():
+    name, source = 'last_shoal', old_tree() / 'proto/client/python/shoal/__init__.py'
     spec = importlib.util.spec_from_file_location(name, source)
     sys.modules[name] = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(sys.modules[name])
     return sys.modules[name].Client
 
 
-def old_node_js(release):
+def old_node_js():
     return type('Client', (NodeClient,),
-                {'script': old_tree(release) / 'tests/cluster/clients/node_client.mjs'})
+                {'script': old_tree() / 'tests/cluster/clients/node_client.mjs'})
 
 
-def start_regions(cluster, *names, count=3, new=(), old=LAST, **settings):
-    """The nodes are of the release `old`, but for those that `new` names."""
+def start_regions(cluster, *names, count=3, new=(), **settings):
+    """The nodes are of the last release, but for those that `new` names."""
     regions = [[cluster.add(f'{name}{number + 1}', region=name, n_max=count, partitions=16, loops=1,
                             **settings)
                 for number in range(count)] for name in names]
     for node in itertools.chain(*regions):
         if node.name not in new:
-            node.program = old_tree(old) / 'build' / last_release.SHOALD
+            node.program = old_shoald()
     found(regions)
     return regions
 
@@ -91,9 +65,9 @@ def wait_settled(nodes):
     wait_until('no region lags', lambda: not any(any(lag_ms(node).values()) for node in nodes), 60)
 
 
-def wait_features(nodes, features=FEATURES):
-    wait_until(f'all have {features}',
-               lambda: all(features <= set(node.call('hello')['features']) for node in nodes))
+def wait_features(nodes):
+    wait_until('all have all features',
+               lambda: all(FEATURES <= set(node.call('hello')['features']) for node in nodes))
 
 
 class User:
@@ -180,30 +154,25 @@ def roll(nodes, wait_rounds):
     wait_rounds()
 
 
-@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5)
-def test_a_rolling_upgrade_of_two_regions_under_load_loses_nothing(cluster, release):
+def test_a_rolling_upgrade_of_two_regions_under_load_loses_nothing(cluster):
     def connect(client, region):
         return stack.enter_context(client(','.join(node.address for node in region), timeout_ms=TIMEOUT_MS))
 
-    def wait_rounds():
-        before = list(counts)
-        wait_until('all users go on', lambda: all(now >= then + 2 for now, then in zip(counts, before)), 60)
-
-    regions = eu, us = start_regions(cluster, 'eu', 'us', old=release)
+    regions = eu, us = start_regions(cluster, 'eu', 'us')
     keys, registers, tokens = filled(eu[0], 100), register_history.Registers(eu[0]), []
     wait_settled(cluster.nodes)
     assert command(eu[0], 'export').count('"bucket"') == len(keys) + registers.LIVE
     writers = [soak_faults.Writer(eu, keys[:50]), soak_faults.Writer(us, keys[50:]),
                *(register_history.Writer(region, registers.histories) for region in regions)]
     with contextlib.ExitStack() as stack:
-        old, new = connect(old_python(release), eu), connect(shoal.Client, us)
+        old, new = connect(old_python(), eu), connect(shoal.Client, us)
         users = [User(number, db) for number, db in enumerate(
-            [old, new, connect(old_node_js(release), us), connect(NodeClient, eu)])]
+            [old, new, connect(old_node_js(), us), connect(NodeClient, eu)])]
         steps = [user.step for user in users]
         steps += [functools.partial(take_turn, db, tokens) for db in (old, new)]
         with old.lock('locks', 'held', ttl_ms=TIMEOUT_MS // 2) as held, writing(writers), \
                 repeating(*steps, pace_s=0.05) as counts:
-            roll(cluster.nodes, wait_rounds)
+            roll(cluster.nodes, lambda: wait_rounds_of(counts))
             assert new.registers.get('locks', 'held').version >= held.token and not held.lost
 
         wait_settled(cluster.nodes)
@@ -217,6 +186,145 @@ def test_a_rolling_upgrade_of_two_regions_under_load_loses_nothing(cluster, rele
     for region in regions:
         command(region[0], 'repair --wait')  # a killed coordinator may have told only one other owner
         soak_faults.check_replicas(region[0], keys)
+
+
+class Unchecked(Gateway):
+    """The answers of an old gateway need not fit today's OpenAPI file."""
+
+    def http(self, token=None, context=None):
+        http = super().http(token, context)
+        http.check = lambda *_: None
+        return http
+
+
+@contextlib.contextmanager
+def old_ways(cluster, nodes):
+    """The four libraries and the HTTP gateway of the last release, by name, as in harness/ways.py."""
+    def started(kind, *words):
+        way = type('Way', (kind,), {'COMMAND': words})(nodes[0])
+        return stack.enter_context(contextlib.closing(way))
+
+    sources, library = old_tree() / 'tests/cluster/clients', old_tree() / 'build' / last_release.LIBSHOAL
+    program = cluster.directory / 'libshoal_levels'
+    run_program(*CC, *FLAGS, '-I', old_tree() / 'proto/client', '-o', program, sources / 'libshoal_levels.c',
+                library, f'-Wl,-rpath,{library.parent}')
+    driver = go_client.build(sources / 'go', 'go_driver_of_last_release', 'build')
+    gateway = Unchecked(cluster, nodes)
+    gateway.program = old_tool()
+    with contextlib.ExitStack() as stack:
+        loop = stack.enter_context(contextlib.closing(asyncio.new_event_loop()))
+        db = stack.enter_context(old_python()(nodes[0].address, timeout_ms=TIMEOUT_MS))
+        yield {'python': ways.Python(db, loop), 'c': started(ways.C, program),
+               'node': started(ways.NodeJs, 'node', sources / 'node_levels.mjs'),
+               'go': started(ways.NodeJs, driver, 'calls'), 'http': ways.Http(gateway.start())}
+
+
+def wait_rounds_of(counts):
+    before = list(counts)
+    wait_until('all users go on', lambda: all(now >= then + 2 for now, then in zip(counts, before)), 60)
+
+
+def errors_in_logs(nodes):
+    return [line for node in nodes for line in node.log().splitlines()
+            if re.match(r'\S+ +error ', line, re.I)]
+
+
+# For each key, the calls that a round makes. Those for `count` and `sum` each add 1.
+ROUND = {'plain': 'overwrite get get_many put_many list delete', 'last': 'lww scan', 'count': 'add read',
+         'set': 'set_add set_remove', 'map': 'map_set', 'sum': 'register', 'toggle': 'modify', 'lock': 'lock'}
+
+
+@pytest.mark.old_releases
+def test_no_call_of_an_old_library_or_gateway_fails_during_a_rolling_upgrade(cluster):
+    """Each region has its own clients. One node goes back while another has yet to be upgraded."""
+    def make_round(name, way):
+        options = {'consistency': 'none'} if isinstance(way, ways.C) else {}  # Both mean the default.
+        for key, calls in ROUND.items():
+            for call in filter({*way.calls, *way.recipes}.__contains__, calls.split()):
+                outcome = way(call, name, key, options)
+                assert outcome.code == 'ok', (name, call, outcome)
+                made[name, call] += 1
+
+    def redis_round(name, redis):
+        made[name, 'incr'] += 1
+        count = made[name, 'incr']
+        assert redis.pipeline(f'incr {name}', f'set {name}-last {count}', f'get {name}-last') == [
+            count, 'OK', b'%d' % count]
+
+    regions = eu, us = start_regions(cluster, 'eu', 'us')
+    nodes, made, steps = [*itertools.chain(*zip(eu, us))], collections.Counter(), []
+    wait_settled(nodes)
+    with contextlib.ExitStack() as stack:
+        for region in regions:
+            place = region[0].settings['region']
+            for name, way in stack.enter_context(old_ways(cluster, region)).items():
+                steps.append(functools.partial(make_round, f'{name}-{place}', way))
+            gateway = redis_port.add_gateway(cluster, region)
+            gateway.program = old_tool()
+            redis = stack.enter_context(contextlib.closing(gateway.start().connect()))
+            steps.append(functools.partial(redis_round, f'redis-{place}', redis))
+        with repeating(*steps, pace_s=0.1) as counts:
+            wait_rounds_of(counts)
+            for node, program in [*((node, SHOALD) for node in nodes[:-1]), (nodes[0], old_shoald()),
+                                  (nodes[-1], SHOALD), (nodes[0], SHOALD)]:
+                switch(node, program)
+                soak_faults.wait_recovered(nodes)
+                wait_rounds_of(counts)
+    wait_settled(nodes)
+    for (name, call), count in made.items():
+        if call == 'add':
+            assert us[0].call('get', name, 'count', {'typed': True, **EVERY_OWNER})['value'] == count, name
+        elif call == 'register':
+            assert value_at(us[0], 'sum', name) == b'%d' % count, name
+    assert not re.search(r' (catching-up|store-damaged|store-incomplete|store-set-aside) ', nodes[0].log())
+    assert not errors_in_logs(nodes)
+
+
+def test_old_clients_take_the_new_details_of_an_error(cluster):
+    """The refusal of a query without an index has an array among its details."""
+    nodes = cluster.start('a', partitions=16)
+    error = refused('bad_request', 'no index fits', nodes[0].call, 'scan', 'b', {'query': '{"order_by":"n"}'})
+    assert error.details['fields'] == ['n']
+    with old_ways(cluster, nodes) as old:
+        for name, option in ('node', 'orderBy'), ('go', 'order_by'), ('http', 'order_by'):
+            outcome = old[name]('scan', 'b', 'k', {option: 'n'})
+            assert outcome.code == 'bad_request' and 'no index fits' in outcome.message, (name, outcome)
+        with pytest.raises(sys.modules['last_shoal'].BadRequest, match='no index fits'):
+            old['python']('scan', 'b', 'k', {'order_by': 'n'})
+    done = run_program(old_tool(), 'scan', 'b', '--order-by', 'n', '--node', nodes[0].address, code=2)
+    assert done.stderr.endswith(f'shoal index --node {nodes[0].address} b n\n')
+
+
+def test_the_jobs_that_need_all_members_work_at_a_node_of_either_release(cluster):
+    """The tool is the old one. Transfers go on meanwhile, with their steps on both releases."""
+    def transfer():
+        number = next(numbers)
+        db.commit([op.add('bank', f'a{number % 5}', -1), op.add('bank', f'a{(number + 2) % 5}', 1)])
+
+    nodes = cluster.add_group('abcd', partitions=16, loops=2, **OLD_DEFAULTS, **purging.FAST)
+    for node in nodes[2:]:
+        node.program = old_shoald()
+    wait_transactions([node.start() for node in nodes])
+    nodes[0].call('put_many', 'docs', [[f'd{n}', f'{{"a": {n}, "c": {n}}}'] for n in range(40)], {'w': 'all'})
+    with old_python()(nodes[0].address, timeout_ms=TIMEOUT_MS) as db:
+        op, numbers = sys.modules['last_shoal'].op, itertools.count()
+        with repeating(transfer, pace_s=0.05):
+            for node, weight in (nodes[0], 130), (nodes[2], 160):
+                for words in ('status --wait', 'repair --wait', f'index docs {node.name}',
+                              f'group {node.name} /', f'backup {cluster.directory}/backups',
+                              f'weight b={weight} --wait', 'compact --wait', 'follow docs --wait-ms 0'):
+                    run_program(old_tool(), *words.split(), '--node', node.address)
+                assert len([*db.scan('docs', where={node.name: 7})]) == 1
+    assert sum(int(value_at(nodes[1], f'a{number}', 'bank') or 0) for number in range(5)) == 0
+    assert not errors_in_logs(nodes)
+
+
+def test_both_releases_purge_expired_lww_keys_although_they_empty_them_differently(cluster):
+    nodes = start_beside_0_15(cluster, 'abc', **purging.FAST)
+    for node in nodes:
+        node.call('put_many', 'b', [[f'{node.name}{number}', 'v'] for number in range(100)],
+                  {'lww': True, 'ttl_ms': 500, 'w': 'all'})
+    purging.wait_purged(nodes, 300)
 
 
 class Poster:
@@ -244,20 +352,19 @@ class Poster:
         assert sorted(key for key, values in self.copy.items() if values) == last
 
 
-@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9)
-def test_a_trial_upgrade_under_load_can_be_taken_back(cluster, release):
+def test_a_trial_upgrade_under_load_can_be_taken_back(cluster):
     """All members but one are upgraded and go back: one after a stop, and one after a crash. Epochs pass
     meanwhile, so that the new nodes purge and compact, too."""
     def connect(client):
         return stack.enter_context(client(','.join(node.address for node in nodes), timeout_ms=TIMEOUT_MS))
 
     def work():
-        before, epoch = list(counts), nodes[2].epoch()['number']
-        wait_until('all users go on', lambda: all(now >= then + 2 for now, then in zip(counts, before)), 60)
+        epoch = nodes[2].epoch()['number']
+        wait_rounds_of(counts)
         wait_until('epochs pass', lambda: nodes[2].epoch()['number'] >= epoch + 4, 60)
         poster.follow()  # only while all nodes are up, because a follower that does not wait repeats nothing
 
-    def switch(node, end, program):
+    def change(node, end, program):
         end()
         node.program = program
         node.start()
@@ -267,15 +374,14 @@ def test_a_trial_upgrade_under_load_can_be_taken_back(cluster, release):
     def on_disk():
         return [(node.data / 'store/FORMAT').read_text() for node in nodes]
 
-    nodes, = start_regions(cluster, 'eu', old=release, epoch_ms=200, purge_delay='1 s', segment_bytes='1 MiB')
+    nodes, = start_regions(cluster, 'eu', epoch_ms=200, purge_delay='1 s', segment_bytes='1 MiB')
     a, b, _ = nodes
-    old_shoald = a.program
     wait_until('it has groups', lambda: all('groups' in node.call('hello')['features'] for node in nodes))
     command(a, 'group feed /')
     keys, registers, tokens = filled(a, 100), register_history.Registers(a), []
     writers = [soak_faults.Writer(nodes, keys), register_history.Writer(nodes, registers.histories)]
     with contextlib.ExitStack() as stack:
-        old, new = connect(old_python(release)), connect(shoal.Client)
+        old, new = connect(old_python()), connect(shoal.Client)
         users, poster = [User(0, old), User(1, new)], Poster(new)
         steps = [each.step for each in (*users, poster)]
         steps += [functools.partial(take_turn, db, tokens) for db in (old, new)]
@@ -283,10 +389,10 @@ def test_a_trial_upgrade_under_load_can_be_taken_back(cluster, release):
         with writing(writers), repeating(*steps, pace_s=0.05) as counts:
             work()
             formats = on_disk()
-            switch(a, a.stop, SHOALD)
-            switch(b, b.kill, SHOALD)
-            switch(a, a.stop, old_shoald)
-            switch(b, b.kill, old_shoald)
+            change(a, a.stop, SHOALD)
+            change(b, b.kill, SHOALD)
+            change(a, a.stop, old_shoald())
+            change(b, b.kill, old_shoald())
         assert on_disk() == formats
         soak_faults.wait_recovered(nodes)
         for each, db in itertools.product((*users, poster), (old, new)):
@@ -299,52 +405,6 @@ def test_a_trial_upgrade_under_load_can_be_taken_back(cluster, release):
     a.call('hold', HOUR_MS)
     command(a, 'repair --wait')
     soak_faults.check_replicas(a, keys)
-
-
-@pytest.mark.old_releases
-def test_doctor_takes_members_before_0_14_for_unseen(cluster):
-    a, b, c = nodes = cluster.add_group('abc', partitions=16)
-    for node in nodes:
-        node.program = old_tree(V0_13) / 'build' / last_release.SHOALD
-        node.start()
-    wait_voting(nodes)
-    done = tool('doctor', '--node', c.address)
-    assert done.returncode == 2 and 'release 0.14' in done.stderr, done
-    for node in a, b:
-        node.stop()
-        node.program = SHOALD
-        node.start()
-    wait_voting(nodes)
-    code, checks = doctor('--node', c.address)
-    assert code == 3 and not any(check['result'] == 'passed' for check in checks.values())
-    assert (checks['copies']['result'], checks['copies']['nodes']) == ('unseen', ['c'])
-    assert checks['same']['result'] == 'failed' and '0.13.0 (at c)' in checks['same']['text']
-    assert not any(advice_on(node, 'machines') for node in nodes)
-
-
-@pytest.mark.old_releases
-def test_scans_of_registers_name_an_old_owner_and_leave_nothing_that_it_cannot_open(cluster):
-    def scanned(node, **options):
-        return [entry['key'] for entry in node.call('scan', 'b', options)['entries']]
-
-    nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'], old=V0_9)
-    a, _, old = nodes
-    wait_voting(nodes)
-    a.call('register_put', 'b', 'first', 'v')
-    a.call('put', 'b', 'plain', 'v', {'w': 'all'})
-    assert scanned(a, registers=True) == [b'first'] and scanned(a) == [b'plain']
-    refused('unavailable', 'eu3 runs a version that cannot scan registers', a.call, 'scan', 'b',
-            {'registers': True, 'r': 'all'})
-    assert 'too old for scans of registers' in tool('--node', old.address, '--no-route', 'scan', 'b',
-                                                    '--registers').stderr
-    for program, key in (old.program, 'second'), (SHOALD, 'third'):
-        a.stop()  # This saves its indexes.
-        a.program = program
-        wait_voting([a.start(), *nodes[1:]])
-        a.call('register_put', 'b', key, 'v')
-        assert scanned(a, r='all') == [b'plain']
-    assert scanned(a, registers=True) == [b'first', b'second', b'third']
-    assert not re.search(r' (catching-up|store-damaged|checkpoint-\w+) ', a.log())
 
 
 def write_all_kinds(node, bucket):
@@ -366,10 +426,9 @@ def check_reads(node, reads, **options):
         assert answer[name] == value, (node.name, bucket, key, answer)
 
 
-@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5, V0_4, V0_3)
-def test_each_version_repairs_itself_from_the_other(cluster, release):
+def test_each_version_repairs_itself_from_the_other(cluster):
     """Between regions there are no hints, and each has one node. So only repair can bring the data."""
-    (old,), (new,) = start_regions(cluster, 'eu', 'us', count=1, new=['us1'], old=release)
+    (old,), (new,) = start_regions(cluster, 'eu', 'us', count=1, new=['us1'])
     reads = []
     for away, other in (old, new), (new, old):
         away.stop()
@@ -377,229 +436,12 @@ def test_each_version_repairs_itself_from_the_other(cluster, release):
         away.start()
         wait_settled([old, new])
         check_reads(away, reads)
-    # Nodes report their repairs from 0.11 on.
-    reports = release in (LAST, V0_14, V0_13, V0_12, V0_11)
-    left_out = [] if reports else [{'name': old.name, 'reason': 'old_version'}]
-    wait_until('the sums of repairs name the nodes that they lack',
-               lambda: new.status()['repairs']['left_out'] == left_out)
+    wait_until('the sums of repairs include both', lambda: not new.status()['repairs']['left_out'])
 
 
-@pytest.mark.old_releases
-def test_a_get_writes_back_through_nodes_before_0_8(cluster):
-    """Each get follows a write at `one` at once, so that it often finds copies that differ."""
-    eu, us = start_regions(cluster, 'eu', 'us', new=['eu1'], old=V0_7)
-    wait_settled(cluster.nodes)
-    for number, (writer, level) in enumerate(itertools.product(eu + us, ('quorum', 'all') * 4)):
-        key, value = f'k{number}', bytes(3000)
-        writer.call('put', 'b', key, value, {'consistency': 'one'})
-        shown = eu[0].call('get', 'b', key, {'consistency': level})['values']
-        assert shown == [value] or (level == 'quorum' and not shown), (key, shown)
-        for node in (eu[1], us[0]) if shown else ():
-            assert node.call('get', 'b', key, {'consistency': 'local_quorum'})['values'] == [value], key
-
-
-@pytest.mark.old_releases
-@pytest.mark.parametrize('release', [V0_2, V0_1], ids=lambda commit: commit[:7])
-def test_the_first_releases_serve_beside_this_one_during_a_rolling_upgrade(cluster, release):
-    """These releases have only plain keys. Each node writes and deletes at each step, also while one is
-    away, and each node must then read all of that."""
-    def write_through(writers):
-        for node in writers:
-            kept, deleted = (f'{word} {len(expected)}' for word in ('kept', 'deleted'))
-            node.call('put', 'b', kept, node.name)
-            context = node.call('put', 'b', deleted, node.name)['context']
-            node.call('delete', 'b', deleted, {'context': context})
-            expected.update({kept: [node.name.encode()], deleted: []})
-
-    def check_all():
-        wait_whole(nodes)
-        for node, (key, values) in itertools.product(nodes, expected.items()):
-            assert node.call('get', 'b', key, {'r': 'all', 'pr': 'all'})['values'] == values
-
-    nodes, expected = cluster.add_group('abc', partitions=16, loops=1), {}
-    for node in nodes:
-        node.program = old_tree(release) / 'build' / last_release.SHOALD
-        node.start()
-    wait_whole(nodes)
-    for node in nodes:
-        write_through(nodes)
-        node.stop()
-        write_through(other for other in nodes if other is not node)
-        node.program = SHOALD
-        node.start()
-        wait_whole(nodes)
-        wait_until('it has caught up', lambda node=node: not node.status()['catching_up'] or release == V0_1)
-        check_all()
-    wait_features(nodes)
-    command(nodes[0], 'repair --wait')
-    for node in nodes[1:]:
-        node.stop()
-    assert {key: nodes[0].call('get', 'b', key, {'r': 1})['values'] for key in expected} == expected
-
-
-@pytest.mark.old_releases
-def test_a_busy_register_works_beside_a_node_that_takes_no_deltas(cluster):
-    """Each node is away in turn, so that each release proposes, and must agree to the other."""
-    def sell(node, request_id):
-        options = {'request_id': request_id, 'retry': True}
-        return patiently(node.call, 'register_add', 'b', 'sold', 1, options, despite='unavailable')['value']
-
-    nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'], old=V0_7)
-    wait_features(nodes, EARLY_FEATURES)
-    ids = []
-    for away, count in (None, 150), *((node, 10) for node in nodes):
-        wait_voting(nodes)
-        if away:
-            away.stop()
-        asked = next(node for node in nodes if node is not away)
-        for _ in range(count):
-            ids.append(bytes.fromhex(uuid7()))
-            assert sell(asked, ids[-1]) == len(ids)
-        assert sell(asked, ids[-count]) == len(ids) - count + 1
-        if away:
-            away.start()
-    wait_voting(nodes)
-
-
-@pytest.mark.old_releases
-def test_a_register_keeps_many_outcomes_only_when_all_members_can_read_them(cluster):
-    nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'], old=V0_4)
-    new, _, old = nodes
-
-    def sell(node, request_id, **options):
-        return node.call('register_add', 'b', 'sold', 1, {'request_id': request_id, **options})['value']
-
-    def sell_many():
-        """Each id is a caller of its own. Returns the first id, and its outcome."""
-        return [(each, sell(new, each)) for each in (bytes.fromhex(uuid7()) for _ in range(200))][0]
-
-    for node in nodes:
-        node.call('register_get', 'b', 'sold')
-    first, _ = sell_many()
-    refused('unknown', '', lambda: sell(old, first, retry=True))
-    assert sell(old, bytes.fromhex(uuid7())) == 201
-    assert not any('receipts' in (node.data / 'store/FORMAT').read_text() for node in nodes)
-    old.stop()
-    old.program = SHOALD
-    old.start()
-    wait_features(nodes)
-    old.call('register_get', 'b', 'sold')
-    first, outcome = sell_many()
-    assert sell(old, first, retry=True) == outcome == 202
-    wait_until('FORMAT names the feature', lambda: 'receipts' in (new.data / 'store/FORMAT').read_text())
-
-
-@pytest.mark.old_releases
-def test_a_backup_needs_a_quorum_of_new_nodes_in_its_region(cluster):
-    eu, us = start_regions(cluster, 'eu', 'us', new=['eu1', 'eu2', 'us1'], old=V0_3)
-    write_all_kinds(us[1], 'b')
-    us[1].call('register_put', 'b', 'r', 'v')
-    wait_settled(cluster.nodes)
-    assert Backups(cluster, eu[0]).take_exact()['keys'] > 1
-    for node, words in (us[0], 'cannot serve backups (upgrade it)'), (us[1], 'version 0.4 or later'):
-        Backups(cluster, node, '--no-route').refuses(words, 'backup', '--retry-seconds', 0)
-
-
-@pytest.mark.old_releases
-def test_indexes_wait_for_all_members_and_then_keep_0_13_out(cluster):
-    def declared():
-        return new.call('declare_index', 'b', ['status'])['declared']
-
-    nodes = new, last = cluster.add_group('ab', partitions=16, loops=1)
-    last.program = old_shoald = old_tree(V0_13) / 'build' / last_release.SHOALD
-    wait_whole([node.start() for node in nodes])
-    assert refused('refused', 'upgrade the member b', declared).details['reason'] == 'lacks_feature'
-    assert new.epoch()['number'] == 1
-    last.stop()
-    last.program = SHOALD
-    last.start()
-    wait_until('the index is declared', declared)
-
-    late = cluster.add('c', **{name: new.settings[name] for name in ('seed', 'partitions', 'loops')})
-    late.program = old_shoald
-    late.start()
-    wait_until('it is refused', lambda: 'too old to join' in tool('add', 'c', '--node', new.address).stderr)
-    last.stop()
-    last.program = old_shoald
-    assert last.start().wait_ended() != 0 and 'written by another version of Shoal' in last.log()
-    last.wipe()
-    (last.data / 'cluster').unlink()
-    last.start()
-    wait_advice(new, 'b runs a release before 0.14')
-
-
-@pytest.mark.old_releases
-def test_transactions_wait_for_all_members_and_then_keep_0_14_out(cluster):
-    def switch(node, program):
-        node.stop()
-        node.program = program
-        node.start()
-        wait_voting(nodes)
-
-    def formats():
-        return [(node.data / 'store/FORMAT').read_text() for node in nodes]
-
-    nodes = first, last = cluster.add_group('ab', partitions=16, loops=1)
-    last.program = old_shoald = old_tree(V0_14) / 'build' / last_release.SHOALD
-    wait_voting([node.start() for node in nodes])
-    first.call('register_put', 'b', 'k', 'old')
-    before, puts = formats(), [item(key, put='new') for key in 'kz']
-    for call in ('register_commit', puts), ('register_snapshot', [item('k')]):
-        error = refused('refused', 'upgrade the member b', first.call, *call)
-        assert error.details['reason'] == 'lacks_feature'
-        refused('unknown_method', '', last.call, *call)
-    assert 'transactions' not in first.call('hello')['features']
-    switch(first, old_shoald)  # the trial is taken back
-    assert formats() == before and value_at(first, 'k') == b'old'
-
-    for node in nodes:
-        switch(node, SHOALD)
-    wait_features(nodes)
-    assert not any('transactions' in each for each in formats())
-    first.call('register_commit', puts)
-    last.kill()  # Both owners have synced the intent, so FORMAT must have come first.
-    assert all('transactions' in each for each in formats())
-    last.program = old_shoald
-    assert last.start().wait_ended() != 0 and 'does not know: transactions' in last.log()
-    last.program = SHOALD
-    wait_voting([first, last.start()])
-    assert value_at(last, 'k') == b'new'
-
-
-@pytest.mark.old_releases
-def test_groups_wait_for_all_members_and_keep_old_clients_working(cluster):
-    nodes, = start_regions(cluster, 'eu', count=2, new=['eu1'], old=V0_5)
-    new, last = nodes
-    assert 'upgrade the member eu2' in command(new, 'group feed /', code=2)
-    last.stop()
-    last.program = SHOALD
-    wait_whole([new, last.start()])
-    wait_features(nodes)
-    command(new, 'group feed /')
-    with old_python(V0_5)(new.address, timeout_ms=TIMEOUT_MS) as db:
-        for key in 'ann/1', 'ann/2', 'bob/1':
-            db.put('feed', key, key)
-            db.put('plain', key, key)
-        assert [each.key for each in db.scan('feed', prefix='ann/')] == [b'ann/1', b'ann/2']
-        assert db.get('feed', 'bob/1').values == [b'bob/1']
-
-    def old_tool(*words):
-        return subprocess.run([old_tree(V0_5) / 'build' / last_release.TOOL, *words, '--node', new.address],
-                              capture_output=True, text=True, timeout=60)
-
-    backups = Backups(cluster, new)
-    failed = old_tool('backup', backups.path)
-    assert failed.returncode == 2 and 'use `shoal` 0.6 or later' in failed.stderr
-    assert old_tool('backup', backups.path, 'plain').returncode == 0
-    backups.take_exact()
-    assert 'has a newer format' in old_tool('backups', backups.path, '--keep', '1').stderr
-    backups.json('backups', '--verify')
-
-
-@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5)
-def test_a_wiped_node_catches_up_from_the_other_version(cluster, release):
+def test_a_wiped_node_catches_up_from_the_other_version(cluster):
     for new in ['eu1'], ['us2', 'us3']:
-        (wiped, *others), = start_regions(cluster, new[0][:2], new=new, old=release)
+        (wiped, *others), = start_regions(cluster, new[0][:2], new=new)
         reads = write_all_kinds(others[0], 'b')
         version = others[0].call('register_put', 'b', 'r', 'v')['version']
         wiped.stop()
@@ -612,173 +454,19 @@ def test_a_wiped_node_catches_up_from_the_other_version(cluster, release):
         check_reads(wiped, reads, r=1)
 
 
-@pytest.mark.old_releases
-def test_a_member_is_given_up_only_when_the_last_old_one_is_upgraded(cluster):
-    first, second, old, victim = nodes = cluster.add_group('abcd', **FAST, partitions=16, loops=1)
-    old.program = old_tree(V0_4) / 'build' / last_release.SHOALD
-    del old.settings['give_up_after']
-    soak_faults.wait_recovered([node.start() for node in nodes])
-    victim.stop()
-    overdue = time.monotonic() + 2.5  # twice the time after which new members would give it up
-    for node in first, second:
-        wait_advice(node, 'd does not answer, and cannot be given up automatically: '
-                          'c is not known to run 0.5 or later')
-    assert 'c is not known to run 0.5 or later' in command(first, 'status')
-    wait_until('its removal is overdue', lambda: given_up(first) or time.monotonic() > overdue)
-    assert 'give-up-blocked name=d' in first.log() and not given_up(first)
-    old.stop()
-    old.program = SHOALD
-    old.settings.update(FAST)
-    old.start()
-    wait_given_up(victim, [first, second, old])
-    wait_returned(victim.start(), nodes)
-
-
-@pytest.mark.old_releases
-def test_clients_remove_from_a_map_for_which_an_old_node_gives_no_context(cluster, patient_clients):
-    def fill():
-        node.call('change', 'b', 'k', 'map',
-                  msgpack.packb({'add': {f'{i}': 1 for i in range(4000)}}), {'force': True})
-        assert read()['context'] is None
-
-    def read():
-        return node.call('get', 'b', 'k', {'typed': True})
-
-    (node,), = start_regions(cluster, 'eu', count=1, old=V0_3)
-    wait_until('it has data types', lambda: 'types' in node.call('hello')['features'])
-    for client in shoal.Client, NodeClient:
-        fill()
-        with client(node.address, timeout_ms=TIMEOUT_MS) as db:
-            db.change_map('b', 'k', remove=['0'])
-            assert len(read()['counters']) == 3999
-            db.delete('b', 'k')
-        assert read()['type'] is None
-    fill()
-    command(node, 'del b k')
-    assert read()['type'] is None
-
-
-def start_release_6(cluster, **settings):
-    nodes = cluster.add_group('abc', partitions=16, loops=1, **settings)
-    for node in nodes:
-        node.program = old_tree(V0_6) / 'build' / last_release.SHOALD
-        node.start()
-    wait_voting(nodes)
-    return nodes
-
-
-@pytest.mark.old_releases
-def test_go_refuses_transactions_until_the_last_node_of_0_14_is_upgraded(cluster):
-    """The buckets lead to either node. The old one would close the connection at a large commit, whose
-    outcome would then be open."""
-    nodes = new, old = cluster.add_group('ab', partitions=16, loops=1)
-    old.program = old_tree(last_release.V0_14) / 'build' / last_release.SHOALD
-    wait_voting([node.start() for node in nodes])
-    with contextlib.closing(Go(old)) as way:
-        messages = set()
-        for call, number in itertools.product(['commit', 'large_commit', 'snapshot', 'transact'], range(8)):
-            outcome = way(call, f'b{number}', 'k', {})
-            assert (outcome.code, way.may_apply) == ('refused', False), outcome
-            messages.add(outcome.message)
-        assert any(f'{old.address} is too old' in message for message in messages), messages
-        old.stop()
-        old.program = SHOALD
-        wait_voting([old.start(), new])
-        wait_features(nodes)
-        assert [way(call, 'b', 'k', {}).code for call in ('transact', 'large_commit')] == ['ok', 'ok']
-
-
-@pytest.mark.old_releases
-def test_every_client_says_to_upgrade_a_node_that_has_no_levels(cluster):
-    node, *_ = start_release_6(cluster)
-    node.call('put', 'b', 'k', 'old', {'w': 'all'})
-    with ways_through(cluster, node) as ways:
-        del ways['protocol'], ways['Go'], ways['Go handle']  # The Go client needs nodes of 0.7 or later.
-        for call in 'export', 'backup':  # for `import` and `restore`
-            assert ways['tool'](call, 'b', 'k', {}).code == 'ok'
-        for name, way in ways.items():
-            for call in way.calls:
-                outcome = way(call, 'b', 'k', {'consistency': 'quorum'})
-                assert outcome.code == 'bad_request' and 'upgrade' in outcome.message, (name, call, outcome)
-        for name in 'Python', 'Node.js':  # They write the words as the old node wants them.
-            assert ways[name]('get', 'b', 'k', {'r': 'ALL'}).owners == 3
-    assert node.call('get', 'b', 'k', {'r': 'all'})['values'] == [b'old']
-
-
-@pytest.mark.old_releases
-def test_no_client_lets_an_old_node_drop_without_the_quorum(cluster):
-    """Such a node answers with an error if the first partition fails, and later with `uncounted`. Either
-    way, its next page would pass the tombstones by and succeed."""
-    def key_in(bucket, first_partition):
-        return next(key for key in names
-                    if (node.call('locate', bucket, key)['partition'] == 0) == first_partition)
-
-    node, _, away = start_release_6(cluster, **{'[bucket strict]\nw': 'all'})
-    names = (f'k{number}.' for number in itertools.count())
-    away.kill()
-    with ways_through(cluster, node) as ways:
-        for name, first_partition, (bucket, options, code) in itertools.product(
-                ('Python', 'Node.js', 'tool'), (True, False),
-                [('b', {'w': 'all'}, 'unavailable'), ('b', {'dw': 3}, 'unavailable'),
-                 ('strict', {}, 'unavailable'), ('b', {'w': 2}, 'ok')]):
-            key = key_in(bucket, first_partition)
-            node.call('put', bucket, key, 'v', {'w': 2})
-            patience = {'retry-seconds': 30} if name == 'tool' else {}
-            outcome = ways[name]('drop', bucket, key, {**options, **patience})
-            assert outcome.code == code, (name, first_partition, bucket, options, outcome)
-
-
-@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6, V0_5)
-def test_an_old_c_program_works_with_both_libraries_and_both_nodes(cluster, release):
+def test_an_old_c_program_works_with_both_libraries_and_both_nodes(cluster):
     """It is compiled once, with the old headers. The loader takes the library by its soname."""
-    headers, program = old_tree(release) / 'proto/client', cluster.directory / 'program'
-    old_library = old_tree(release) / 'build' / last_release.LIBSHOAL
+    headers, program = old_tree() / 'proto/client', cluster.directory / 'program'
+    old_library = old_tree() / 'build' / last_release.LIBSHOAL
     run_program(*CC, *FLAGS, '-I', headers, '-o', program,
-                old_tree(release) / 'tests/cluster/clients/libshoal_user.c', old_library)
+                old_tree() / 'tests/cluster/clients/libshoal_user.c', old_library)
     libraries = f'{os.environ["BUILD"]}/proto/client', str(old_library.parent)
     uses = {3: ['options'], 1: ['modify', 'locks', 'types', 'batches']}  # by the nodes that they expect
     for (library, new), count in itertools.product(zip(libraries, ([], ['eu1', 'eu2', 'eu3'])), uses):
-        (node, *_), = start_regions(cluster, 'eu', count=count, new=new, old=release, **WRITES_REACH_ALL)
+        (node, *_), = start_regions(cluster, 'eu', count=count, new=new, **WRITES_REACH_ALL)
         wait_until('it has data types', lambda node=node: 'types' in node.call('hello')['features'])
         for part in uses[count]:
             run_program(program, part, node.address, variables={'LD_LIBRARY_PATH': library})
-
-
-@pytest.mark.old_releases
-def test_both_releases_read_each_others_figures_and_defaults(cluster):
-    nodes = old, new = with_admin(cluster, 'ab')
-    old.program = old_tree(V0_3) / 'build' / last_release.SHOALD
-    new.settings.update(OLD_DEFAULTS)
-    for node in nodes:
-        node.settings['[bucket x]\nr'] = 'one'
-        node.start()
-    wait_whole(nodes)
-    wait_until('both have figures', lambda: all(answer_of(node)['cluster']['recent']['nodes'] == 2
-                                                for node in nodes))
-    for node in nodes:
-        node.call('put', 'b', 'k', 'v')
-    wait_until('each counts both writes', lambda: all(
-        sum(each['writes'] for each in answer_of(node)['cluster']['history']) == 2 for node in nodes))
-    assert not any(member['differs'] for node in nodes for member in node.status()['members'])
-    done = tool('reload', '--node', new.address)
-    assert done.returncode == 3 and 'a: has read its keys and tokens, but' in done.stdout, done
-    reload(new, 'w = all\n')
-    wait_until('both see other defaults', lambda: differing(old) and differing(new))
-
-
-@pytest.mark.old_releases
-def test_a_node_of_0_13_ignores_the_general_defaults_and_both_releases_say_so(cluster):
-    nodes = old, new = cluster.add_group('ab')
-    old.program = old_tree(V0_13) / 'build' / last_release.SHOALD
-    old.variables['SHOAL_DEFAULT_DW'] = '2'
-    new.settings.update(OLD_DEFAULTS)
-    for node in nodes:
-        node.start()
-    wait_whole(nodes)
-    assert 'SHOAL_DEFAULT_DW' in old.log() and not differing(old) and not differing(new)
-    reload(new, default_dw=2)
-    wait_until('both see other defaults', lambda: differing(old) and differing(new))
-    assert new.call('put', 'b', 'k', 'v')['acks']['durable'] == 2
 
 
 def start_beside_0_15(cluster, names, **settings):
@@ -786,7 +474,7 @@ def start_beside_0_15(cluster, names, **settings):
     new, *others = nodes = cluster.add_group(names, partitions=16, loops=1, **settings)
     new.settings.update(OLD_DEFAULTS)
     for node in others:
-        node.program = old_tree(V0_15) / 'build' / last_release.SHOALD
+        node.program = old_shoald()
     wait_voting([node.start() for node in nodes])
     return nodes
 
@@ -831,7 +519,7 @@ def test_the_tool_shows_what_is_sloppy_or_unsynced_at_a_node_of_0_15(cluster):
 def test_an_exact_restore_works_at_a_node_of_0_15(cluster):
     """Such a node refuses to list the plain keys that are deleted."""
     old = cluster.add_group('a', partitions=16)[0]
-    old.program = old_tree(V0_15) / 'build' / last_release.SHOALD
+    old.program = old_shoald()
     wait_voting([old.start()])
     backups = cluster.directory / 'backups'
     old.call('put', 'b', 'saved', 'v')
@@ -861,29 +549,7 @@ def test_an_owner_of_0_15_gets_the_numbers_of_sloppy_quorum(cluster):
     refused('unavailable', '', new.call, 'put', 'b', key, 'v')
 
 
-@pytest.mark.old_releases
-def test_a_node_without_consistency_levels_never_serves_a_weaker_one(cluster):
-    new, *old = nodes = cluster.add_group('abc', n_max=2, partitions=16)
-    for node in old:
-        node.program = old_tree(V0_6) / 'build' / last_release.SHOALD
-    for node in nodes:
-        node.start()
-    wait_features(nodes, EARLY_FEATURES)
-    wait_whole(nodes)
-    keys = {any(owner['name'] == new.name for owner in new.call('locate', 'b', key)['owners']): key
-            for key in map(str, range(200))}
-    level = {'consistency': 'all'}
-    refused('bad_request', "'consistency' is unknown", old[0].call, 'get', 'b', keys[True], level)
-    assert new.call('put', 'b', keys[True], 'v', level)['acks']['owners'] == 2
-    error = refused('refused', 'consistency levels', new.call, 'put', 'b', keys[False], 'v', level)
-    assert error.details == {'may_apply': False, 'reason': 'lacks_feature'}
-    read = new.call('get', 'b', keys[False], level)
-    assert (read['values'], read['answers']['owners']) == ([], 2)
-    new.call('put', 'b', keys[False], 'v')  # The default level does not keep a write from such an owner.
-
-
-@releases(V0_14, V0_13, V0_12, V0_11, V0_10, V0_9, V0_8, V0_7, V0_6)
-def test_followers_of_both_releases_copy_a_bucket_while_the_nodes_are_upgraded(cluster, release):
+def test_followers_of_both_releases_copy_a_bucket_while_the_nodes_are_upgraded(cluster):
     """Each step takes a few pages, so the cursors go back and forth between old and new nodes."""
     def take(pages):
         for client, copy, cursors in followers:
@@ -896,13 +562,13 @@ def test_followers_of_both_releases_copy_a_bucket_while_the_nodes_are_upgraded(c
 
     nodes = cluster.add_group('abc', partitions=16)
     for node in nodes:
-        node.program = old_tree(release) / 'build' / last_release.SHOALD
+        node.program = old_shoald()
         node.start()
     wait_whole(nodes)
     wait_until('followers work', lambda: all('follow' in node.call('hello')['features'] for node in nodes))
     stored = {b'%d' % number: [b'v'] for number in range(200)}
     nodes[0].call('put_many', 'b', [[key, 'v'] for key in stored], {'w': 'all'})
-    followers = [(client, {}, [None]) for client in (shoal.Client, old_python(release))]
+    followers = [(client, {}, [None]) for client in (shoal.Client, old_python())]
     for node in nodes:
         take(2)
         node.stop()
@@ -916,36 +582,3 @@ def test_followers_of_both_releases_copy_a_bucket_while_the_nodes_are_upgraded(c
     take(None)
     for _, copy, _ in followers:
         assert {key: values for key, values in copy.items() if values} == stored
-
-
-@pytest.mark.old_releases
-def test_following_registers_goes_around_an_owner_of_0_13_or_names_it(cluster):
-    def keys():
-        options, found = {'registers': True}, set()
-        while True:
-            page = a.call('follow', 'b', options)
-            found |= {entry['key'] for entry in page['entries']}
-            options['cursor'] = page['cursor']
-            if page['caught_up']:
-                return found
-
-    nodes, = start_regions(cluster, 'eu', new=['eu1', 'eu2'], old=V0_13)
-    a, b, old = nodes
-    wait_voting(nodes)
-    wait_until('followers work', lambda: 'follow' in a.call('hello')['features'])
-    old.call('put', 'b', 'plain', 'v', {'w': 'all'})
-    old.call('register_put', 'b', 'lock', 'v')
-    assert keys() == {b'lock'}
-    refused('bad_request', "'registers' has no meaning", old.call, 'follow', 'b', {'registers': True})
-    b.stop()
-    refused('unavailable', 'eu3 runs a version that cannot follow registers', keys)
-
-
-@pytest.mark.old_releases
-def test_compact_says_that_an_old_member_keeps_the_losers(cluster):
-    new, old = nodes = cluster.add_group('ab', partitions=16, segment_bytes='1 MiB', loops=1)
-    old.program = old_tree(V0_6) / 'build' / last_release.SHOALD
-    wait_whole([node.start() for node in nodes])
-    assert 'node b runs release 0.6' in command(new, 'compact --wait', code=3)
-    assert f'node {old.address} runs release 0.6' in command(old, 'compact --wait', code=3)
-    assert 'disk of b, which runs a release before 0.7' in command(new, 'remove b --force --wait')
