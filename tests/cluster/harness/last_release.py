@@ -14,7 +14,6 @@ import sys
 
 V0_15 = 'ba50398081736f187bd1e61c497eaa361ac390ea'
 V0_14 = 'a83c775aae5f440583338fe72172a970c45f0b21'
-V0_7 = '4287676547e577903bac24fee60cd57ce607dcdb'
 LAST = V0_15
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 HISTORY = os.environ.get('TESTS_HISTORY') or ROOT / '.git'  # tests/mutants.py runs a copy without it
