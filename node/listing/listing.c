@@ -52,6 +52,9 @@ void listing_question(struct listing *listing, uint64_t link, const struct messa
 void listing_reply(struct listing *listing, const struct call_for *call,
                    const struct message *reply)
 {
+    struct gather_failure failure;
+    struct message checked;
+
     if (call->kind == CALL_GATHER) {
         gather_reply(listing, call, reply);
         return;
@@ -61,13 +64,13 @@ void listing_reply(struct listing *listing, const struct call_for *call,
         return;
     }
     assert(reply); /* links within a node do not break */
-    page_note_incomplete(call->owner, reply->text);
+    checked = page_check_votes(call->owner, reply, &failure);
     if (call->kind == CALL_SCAN_PAGE)
-        scan_page_take(listing, call, reply);
+        scan_page_take(listing, call, &checked);
     else if (call->kind == CALL_PROBE)
         page_take_probe(listing, call, reply);
     else if (call->kind == CALL_LIST_PAGE)
-        page_take_slice(listing, call, reply);
+        page_take_slice(listing, call, &checked);
     else if (call->kind == CALL_SETTLE)
         settle_take_get(listing, call, reply->payload);
     else

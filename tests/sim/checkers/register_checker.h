@@ -10,7 +10,7 @@
  *  - one stamp names two states, or an owner empties a state that has not expired
  *  - a client is shown a version that no majority has synced
  *  - some quorum could show a state that was replaced
- *  - a listing leaves it unsettled without a cause, or then shows what no owner has
+ *  - an export leaves it unsettled without a cause, or then shows what no owner has
  *  - after the faults it is not usable, its copies differ, it keeps the bytes of an expired value,
  *    or it stays although it is deleted
  *  - without other faults, a request fails although its region reaches most regions
@@ -131,7 +131,7 @@ void register_checker_purged(struct sim_cluster *cluster, unsigned machine,
 void register_checker_lost(struct sim_cluster *cluster, unsigned machine, bool wiped);
 void register_checker_shown(struct sim_cluster *cluster, unsigned key, uint64_t rank);
 
-/* For registers that a listing has left unsettled (register_settling.c). */
+/* For registers that an export has left unsettled (register_settling.c). */
 void register_settling_init(struct sim_cluster *cluster);
 void register_settling_begin(void); /* a listing begins */
 void register_settling_note_copy(unsigned key, unsigned machine, const struct register_view *view);

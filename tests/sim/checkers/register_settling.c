@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks the registers that a listing has left unsettled, whose entries the history cannot judge.
+ * Checks the registers that an export has left unsettled, whose entries the history cannot judge.
  *
  * The cause must be a get that has failed for lack of owners or of room, of this register or of one
  * with the same owners. A value that is shown must be one that some node had during the listing,

@@ -95,7 +95,6 @@ void walk_page_begin(struct sim_cluster *cluster, struct walk *walk, unsigned no
     for (unsigned number = 0; number < REGISTER_KEYS; number++) {
         if (!walk_has_register(cluster, walk, number))
             continue;
-        walk->lost[number] |= cluster->register_checker.keys[number].losers != 0;
         page->history_ops[number] = register_checker_begin(cluster, number, &get);
     }
 }
@@ -259,12 +258,10 @@ static void take_state(struct sim_cluster *cluster, struct walk *walk, struct wa
 }
 
 /* Unless the page shows the register, its get tells nothing. walks.c judges the omission. */
-static void end_history_op(struct sim_cluster *cluster, struct walk *walk, unsigned number,
-                           unsigned history_op)
+static void end_history_op(struct sim_cluster *cluster, unsigned number, unsigned history_op)
 {
     struct register_key *held = &cluster->register_checker.keys[number];
 
-    walk->lost[number] |= held->losers != 0;
     if (held->history.ops[history_op].outcome != HISTORY_UNKNOWN)
         return;
     held->history.ops[history_op].outcome = HISTORY_REFUSED;
@@ -322,5 +319,5 @@ void walk_page_end(struct sim_cluster *cluster, struct walk *walk, const msgpack
         take_entry(cluster, walk, &entries[i]);
     for (unsigned number = 0; number < REGISTER_KEYS; number++)
         if (walk_has_register(cluster, walk, number))
-            end_history_op(cluster, walk, number, page->history_ops[number]);
+            end_history_op(cluster, number, page->history_ops[number]);
 }

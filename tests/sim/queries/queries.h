@@ -70,9 +70,8 @@ struct walk {
     struct walk_page pages[WALK_PAGES_MAX];
     struct walk_entry entries[WALK_ENTRIES_MAX];
     bool complete;
-    bool unsortable;          /* a page was refused for its long strings */
-    bool warned;              /* a page was `incomplete` */
-    bool lost[REGISTER_KEYS]; /* an owner of the register had lost data */
+    bool unsortable; /* a page was refused for its long strings */
+    bool warned;     /* a page was `incomplete` */
 };
 
 struct querier {

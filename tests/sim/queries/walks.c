@@ -213,8 +213,7 @@ static void check_register(struct sim_cluster *cluster, const struct walk *walk,
     cluster->queries.counts.stayed += !has_failed_write && !is_busy;
     cluster->queries.counts.busy += !has_failed_write && is_busy;
     if (!shows_key(walk, register_names[number]) &&
-        !excused(EXCUSE_FAILED_WRITE, has_failed_write) &&
-        !excused(EXCUSE_REGISTER_UNLISTED, walk->warned && walk->lost[number])) {
+        !excused(EXCUSE_FAILED_WRITE, has_failed_write)) {
         walk_broken(cluster, walk, (int)register_names[number],
                     "a register is missing that has matched since %.6f",
                     (double)put->begin_us / 1e6);
@@ -228,8 +227,8 @@ void walk_judge(struct sim_cluster *cluster, const struct walk *walk)
 
     if (!is_in_order(walk, due))
         walk_broken(cluster, walk, -1, "its entries are out of order");
-    if (walk->warned && (!walk->options.registers || cluster->workload.faultless))
-        walk_broken(cluster, walk, -1, "it is `incomplete`, although no register can be lost");
+    if (walk->warned)
+        walk_broken(cluster, walk, -1, "it is `incomplete`, where it must fail");
     for (unsigned key = 0; key < LEDGER_KEYS; key++) {
         check_repeats(cluster, walk, key);
         if (!walk->options.registers && bytes_equal(ledger_bucket(key), bucket))

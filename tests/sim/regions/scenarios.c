@@ -112,7 +112,7 @@ const struct scenario scenarios_regions[] = {
                "heal; wait 3000; C read;"},
     {"regions_registers_scan_sees_other_regions", .regions = 3, .nodes = 3, .copies = 1,
      .script = "A write; wait 300; A hold_joins C; A B hold_repair C; A write; C scan_registers;"
-               "let_go; C read;"},
+               "C list_registers; C export_registers; let_go; C read;"},
     {"regions_registers_cancel", .regions = 3, .nodes = 3, .copies = 1, .loops = 1,
      .script = "A write; wait 1000; C cut AB; A remove_region C; AB copying; A cancel; "
                "AB stable; wait 500; A write; heal;"},

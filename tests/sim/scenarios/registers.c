@@ -97,12 +97,16 @@ static bool contend(const struct step *step)
 }
 
 /* The variant is the method, and the number is `r`, if there is one. */
+enum { LIST_SCANS = 1, LIST_EXPORTS = 2, LIST_FAILS = 4, LIST_MAY_FAIL = 8 };
+
 static bool list(const struct step *step)
 {
     struct sim_cluster *cluster = step->cluster;
     struct rpc_request request =
-        register_listings_request(cluster, (enum rpc_method)step->variant, 0);
+        register_listings_request(cluster, step->variant & LIST_SCANS ? RPC_SCAN : RPC_LIST, 0);
 
+    request.options.deleted = step->variant & LIST_EXPORTS;
+    request.options.set |= request.options.deleted ? RPC_OPTION_DELETED : 0;
     request.options.r = (int32_t)step->command.number;
     request.options.set |= request.options.r > 0 ? RPC_OPTION_R : 0;
     if (!cluster_run(cluster, cluster->heap.now_us + 1000))
@@ -111,7 +115,8 @@ static bool list(const struct step *step)
     while (cluster->registers.lister.busy)
         if (!cluster_run(cluster, heap_next_us(&cluster->heap)))
             return false;
-    return cluster->registers.lister.complete;
+    return step->variant & LIST_MAY_FAIL ||
+           cluster->registers.lister.complete == !(step->variant & LIST_FAILS);
 }
 
 const struct verb register_verbs[REGISTER_VERBS] = {
@@ -121,8 +126,13 @@ const struct verb register_verbs[REGISTER_VERBS] = {
     {"round_trip_ms", set_round_trip, 0}, /* between the sites of the subject and the object */
     {"contend", contend, 0},              /* the number is the timeout */
     {"compared", has_compared, 0},        /* so many gets were answered by a comparison */
-    {"list_registers", list, RPC_LIST},
-    {"scan_registers", list, RPC_SCAN},
+    {"list_registers", list, 0},
+    {"scan_registers", list, LIST_SCANS},
+    {"export_registers", list, LIST_EXPORTS},
+    {"cannot_list", list, LIST_FAILS},
+    {"cannot_scan", list, LIST_SCANS | LIST_FAILS},
+    {"try_list", list, LIST_MAY_FAIL},
+    {"try_scan", list, LIST_SCANS | LIST_MAY_FAIL},
 };
 
 /* B writes with C, and A does not hear of it. */
@@ -148,14 +158,16 @@ const struct verb register_verbs[REGISTER_VERBS] = {
     "let_go; A B C D E free_kib 1000000; wait 5000;"
 
 #define LIST_AND_SCAN(who) who " list_registers;" who " scan_registers;"
+#define ONLY_EXPORTS(who)  who " cannot_list;" who " cannot_scan;" who " export_registers;"
 
 /* C keeps an old value, which A and B have deleted or replaced. */
 #define C_MISSES(verb)                                                                             \
     "A write; wait 30; A scan_registers 3; A hold_joins C; A B hold_repair C; A " verb ";"
-/* B and C can list, but no get succeeds. So the pages can only guess, and must say so. */
+/* B and C can list, but no get succeeds. So an export can only guess, and must say so. */
 #define LISTED_WHILE_A_CUT_HEALS                                                                   \
-    "A split B C D E; B hold_joins C; C hold_joins B; wait 2000; B C list_registers;"              \
-    "B C scan_registers; A heal B C D E; let_go; C B list_registers; C B scan_registers;"          \
+    "A split B C D E; B hold_joins C; C hold_joins B; wait 2000;"                                  \
+    "B C cannot_list; B C cannot_scan; B C export_registers;"                                      \
+    "A heal B C D E; let_go; C B list_registers; C B scan_registers;"                              \
     "wait 3000; A list_registers;" ALL_READ
 
 const struct scenario scenarios_registers[] = {
@@ -266,7 +278,7 @@ const struct scenario scenarios_registers[] = {
     {"registers_retry_after_purge",
      .script = "A begin_write; abandon; wait 30; A erase; A B C gone; B repeat;" ALL_READ},
     {"registers_listed_beside_failed_write",
-     .script = "A scan_registers;" A_FAILS LIST_AND_SCAN(
+     .script = "A scan_registers;" A_FAILS ONLY_EXPORTS(
          "A") "A kill; wait 2000; B read; A start;" ALL_READ},
     {"registers_listed_beside_owner_without_it",
      .script = "A hold_joins B; A C hold_repair B; A write; B scan_registers 3; B list_registers "
@@ -286,9 +298,9 @@ const struct scenario scenarios_registers[] = {
      .script = C_MISSES("write") LISTED_WHILE_A_CUT_HEALS, .loops = 7},
     /* B has lost the delete, and can refill only from C, so these two must not form a majority. */
     {"registers_listed_beside_wiped_owner",
-     .script =
-         C_MISSES("erase") "A hold_repair B C; B hold_repair A; B wipe; wait 3000;"
-                           "B C list_registers; B C scan_registers; let_go; wait 3000;" ALL_READ,
+     .script = C_MISSES(
+         "erase") "A hold_repair B C; B hold_repair A; B wipe; wait 3000;"
+                  "B C export_registers; B C try_list; B C try_scan; let_go; wait 3000;" ALL_READ,
      .loops = 7},
     /* A and C have the same copy, but only by anti-entropy, and B's proposal outranks it. */
     {"registers_listed_from_unsettled_copies",
@@ -296,9 +308,8 @@ const struct scenario scenarios_registers[] = {
                "wait 30; A kill;" B_IS_HALFWAY "B kill; let_go; A start; wait 5000;" LIST_AND_SCAN(
                    "A") "A kill; B start; wait 2000; B read; A start;" ALL_READ},
     {"registers_listed_before_the_sync",
-     .script =
-         "A write; A scan_registers 3; A B C sync_ms 1000; A begin_write; wait 15;" LIST_AND_SCAN(
-             "B") "A B C sync_ms 2;" ALL_READ},
+     .script = "A write; A scan_registers 3; A B C sync_ms 1000; A begin_write; wait 15;"
+               "B export_registers; B try_list; B try_scan; A B C sync_ms 2;" ALL_READ},
     /* The value expires while its renewal is on the way from A, which is too slow to be asked.
      * The listing may miss it, but the gets must agree with the renewal. */
     {"registers_listed_beside_renewal", .script = A_RENEWS_LATE "B list_registers;" ALL_READ},
@@ -310,21 +321,21 @@ const struct scenario scenarios_registers[] = {
     /* B has forgotten the write, and agrees with C, which has missed it. */
     {"registers_listed_at_restored_owner",
      .script = "A write; B scan_registers 3; B back_up;" C_LAGS
-               "B restore; wait 3000;" LIST_AND_SCAN("B") "A start; let_go; wait 3000;" ALL_READ},
-    /* The same, but neither has any copy that could raise a doubt, so the page must warn. */
+               "B restore; wait 3000;" ONLY_EXPORTS("B") "A start; let_go; wait 3000;" ALL_READ},
+    /* The same, but neither has any copy that could raise a doubt. */
     {"registers_listed_at_owner_restored_without_it",
      .script = "B scan_registers 3; B back_up;" C_LAGS
-               "B restore; wait 3000;" LIST_AND_SCAN("B") "A start; let_go; wait 3000;" ALL_READ},
+               "B restore; wait 3000;" ONLY_EXPORTS("B") "A start; let_go; wait 3000;" ALL_READ},
     /* The same, but A is there, and must be asked in B's place. */
     {"registers_listed_around_restored_owner",
      .script = "A B C scan_registers 3; B back_up; A hold_joins C; A B hold_repair C; A write; A C "
                "hold_repair B; B restore; wait 3000;"
-               "B C list_registers; B C scan_registers; let_go; wait 3000;" ALL_READ},
+               "B C export_registers; B C try_list; B C try_scan; let_go; wait 3000;" ALL_READ},
     /* A and B have a write that misses the new owners, and C is too slow to be asked. */
     {"registers_listed_during_a_move",
      .script = "A write; A B C hold_repair E; A drain A B; A copying; wait 3000; A write;"
                "A hold_joins C D E; A B E hold_repair C D; A try_write;"
-               "C freeze_ms 300; A list_registers;"
+               "C freeze_ms 300; A export_registers; C freeze_ms 300; A try_list;"
                "A B C let_go E; A stable; wait 100; let_go; members C D E; C D E read;"},
     {0},
 };

@@ -250,11 +250,11 @@ const struct scenario scenarios_transactions[] = {
     {"transactions_listed_beside_committed_intent",
      SCRIPT("A commit put x, put y; B scan_registers;" HALF_APPLIED
             "A kill; A release unlock x; B scan_registers; C list_registers; A start; wait 2000;")},
-    /* No get settles x, and its pending value has expired. The old one must still be shown. */
+    /* No get settles x, and its pending value has expired. An export must show the old one. */
     {"transactions_listed_beside_expired_intent",
      SCRIPT("A commit put x, put y; B scan_registers; A hold ask y; A hold decide y;"
-            "A begin_commit 500 lease x, put y; A hold unlock x; wait 300; B scan_registers;"
-            "A release ask y; A release unlock x;")},
+            "A begin_commit 500 lease x, put y; A hold unlock x; wait 300; B export_registers;"
+            "B cannot_scan; A release ask y; A release unlock x;")},
 
     {"transactions_repeat", SCRIPT("A commit add x, add y; B retry; succeeds 0;")},
     {"transactions_repeat_meets_own_write",

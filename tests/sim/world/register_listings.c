@@ -5,7 +5,8 @@
  *
  * A listing enters the history of each register that it covers as a get of HISTORY_LISTER, which
  * begins with the first page. So it must show a state that the register has had since then, and
- * leave out only a register that was absent at some moment. */
+ * leave out only a register that was absent at some moment. Only an *export*, which is a list with
+ * the option `deleted`, may mark an entry or a page instead. */
 #include "node/listing/page.h"
 #include "proto/msgpack/tree.h"
 #include "tests/sim/world/cluster.h"
@@ -33,7 +34,7 @@ bool watched_is_due(const struct page *page,
 
 bool watched_is_due(const struct page *page, const struct slice_record *record)
 {
-    if (running && record->unsettled)
+    if (running && running->registers.lister.request.options.deleted && record->unsettled)
         running->registers.lister.unsettled |= 1U << key_named(record->bucket, record->key);
     return real_is_due(page, record);
 }
@@ -100,10 +101,6 @@ struct rpc_request register_listings_request(const struct sim_cluster *cluster,
     options->registers = options->return_body = true;
     options->limit = RPC_PAGE_KEYS_MAX;
     options->timeout_ms = MAX((uint32_t)TIMEOUT_MS, cluster->workload.regions.timeout_ms_min);
-    if (method == RPC_LIST && cluster->checker.sites.count > 0) { /* a scan is wide by default */
-        options->set |= RPC_OPTION_CONSISTENCY;
-        options->consistency = CONSISTENCY_QUORUM;
-    }
     return request;
 }
 
@@ -121,7 +118,7 @@ void register_listings_issue(struct sim_cluster *cluster, const struct rpc_reque
     lister->node = node;
     lister->failures = lister->awaited = lister->unsettled = lister->lost = 0;
     lister->former = bytes_of(NULL, 0);
-    lister->warned = false;
+    lister->warned = lister->marked = false;
     register_settling_begin();
     for (unsigned key = 0; key < cluster->registers.style.keys; key++) {
         if (!request_names_key(request, register_names[key]))
@@ -151,6 +148,10 @@ void register_listings_begin(struct sim_cluster *cluster)
         request.options.reverse = prng_chance(prng, 500000);
     } else if (prng_chance(prng, 300000)) {
         request.bucket = bytes_of(NULL, 0);
+    }
+    if (request.method == RPC_LIST && prng_chance(prng, 300000)) {
+        request.options.set |= RPC_OPTION_DELETED;
+        request.options.deleted = true;
     }
     if (prng_chance(prng, 200000) && request.bucket.size > 0) {
         request.options.set |= RPC_OPTION_PREFIX;
@@ -224,12 +225,15 @@ static bool take_entry(struct sim_cluster *cluster, const msgpack_object *entry)
     const msgpack_object *state = unpack_find(entry, "values")->via.array.ptr;
     struct register_answer answer = {.outcome = HISTORY_DONE};
     struct bytes bucket, name, value;
+    const bool lives = unpack_bytes(unpack_find(state, "value"), &value);
     unsigned key;
 
     if (!unpack_bytes(unpack_find(entry, "bucket"), &bucket) ||
-        !unpack_bytes(unpack_find(entry, "key"), &name) ||
-        !unpack_bytes(unpack_find(state, "value"), &value) ||
-        !unpack_uint(unpack_find(state, "version"), UINT64_MAX, &answer.version) ||
+        !unpack_bytes(unpack_find(entry, "key"), &name))
+        return false;
+    if (!lives) /* end_listing judges it like one that is left out */
+        return lister->request.options.deleted;
+    if (!unpack_uint(unpack_find(state, "version"), UINT64_MAX, &answer.version) ||
         !history_value_decode(value, &answer.value))
         return false;
     key = key_named(bucket, name);
@@ -238,6 +242,7 @@ static bool take_entry(struct sim_cluster *cluster, const msgpack_object *entry)
          (bytes_compare(name, lister->former) < 0) != lister->request.options.reverse))
         return false;
     lister->former = ledger_key_bytes(register_names[key]);
+    lister->marked |= unpack_find(state, "unsettled") != NULL;
     if (unpack_find(state, "unsettled"))
         end_unsettled(cluster, key, &answer);
     else
@@ -257,6 +262,8 @@ static void take_page(struct sim_cluster *cluster, struct bytes result)
     lister->warned |= fits && unpack_find(&page.root, "incomplete");
     for (unsigned i = 0; fits && i < entries->via.array.size; i++)
         fits = take_entry(cluster, &entries->via.array.ptr[i]);
+    if (!lister->request.options.deleted && (lister->warned || lister->marked))
+        checker_broken(&cluster->checker, 4, -1, "node %u marks a page of a listing", lister->node);
     if (!fits) {
         checker_broken(&cluster->checker, 4, -1,
                        "node %u lists a register twice, out of order or outside the range",

@@ -83,6 +83,7 @@ struct register_lister {
     unsigned unsettled;          /* by bit: those that a node could not settle */
     unsigned lost;               /* by bit: those of which an owner had lost data meanwhile */
     bool warned;                 /* a page has said that it may lack registers */
+    bool marked;                 /* it has shown an entry as unsettled */
     unsigned checked;            /* how many of its gets were judged in this run */
 };
 

@@ -194,6 +194,11 @@ static const char *walk(struct fixture *f, enum rpc_method method, struct rpc_op
     return shown;
 }
 
+static const char *export(struct fixture *f)
+{
+    return walk(f, RPC_LIST, &(struct rpc_options){.set = RPC_OPTION_DELETED, .deleted = true});
+}
+
 static const char *list(struct fixture *f)
 {
     return walk(f, RPC_LIST, &(struct rpc_options){0});
@@ -408,13 +413,15 @@ static struct fixture *with_blocked(void **state)
     return f;
 }
 
-static void test_a_blocked_register_is_shown_as_unsettled(void **state)
+static void test_only_an_export_passes_a_blocked_register(void **state)
 {
     struct fixture *f = with_blocked(state);
     struct rpc_options query = query_of("{\"where\":{\"n\":7}}");
+    struct rpc_options blocked = {
+        .set = RPC_OPTION_REGISTERS | RPC_OPTION_PREFIX, .registers = true, .prefix = text("m")};
 
-    assert_string_equal(list(f), "a1m6?n7?o5?");
-    assert_string_equal(scan(f), "a1m6?n7?o5?");
+    assert_string_equal(export(f), "a1m6?n7?o5?");
+    assert_string_not_equal(await(f, node_rig_ask(&f->rig, 0, RPC_SCAN, &blocked)), "");
     query.set |= RPC_OPTION_REGISTERS;
     query.registers = true;
     assert_string_not_equal(await(f, node_rig_ask(&f->rig, 0, RPC_SCAN, &query)), "");
@@ -432,7 +439,10 @@ static void test_a_blocked_value_is_shown_although_one_owner_lacks_its_intent(vo
     leave_locked(f, 'a', 2, COMMITTED);
     node_rig_start(&f->rig, HOMES_PROPOSER);
     node_rig_run(&f->rig, 1000);
-    assert_string_equal(walk(f, RPC_LIST, &(struct rpc_options){.set = RPC_OPTION_R, .r = 3}),
+    assert_string_equal(walk(f, RPC_LIST,
+                             &(struct rpc_options){.set = RPC_OPTION_R | RPC_OPTION_DELETED,
+                                                   .r = 3,
+                                                   .deleted = true}),
                         "a2?");
 }
 
@@ -480,8 +490,8 @@ static void assert_other_follower_goes_on(void **state, enum rpc_method method)
 
     put(f, 'z', 1); /* A deleted home needs a get, whose success would speak for the owners. */
     (void)walk(f, RPC_FOLLOW, &other);
-    if (method == RPC_SCAN)
-        assert_string_equal(scan(f), "a1m6?n7?o5?");
+    if (method == RPC_LIST)
+        assert_string_equal(export(f), "a1m6?n7?o5?");
     else
         (void)await(f, node_rig_ask(&f->rig, COORDINATOR, RPC_FOLLOW, &follower));
     put_for(f, 'a', 1, 1);
@@ -490,7 +500,7 @@ static void assert_other_follower_goes_on(void **state, enum rpc_method method)
 
 static void test_a_page_of_blocked_registers_does_not_stop_other_followers(void **state)
 {
-    assert_other_follower_goes_on(state, RPC_SCAN);
+    assert_other_follower_goes_on(state, RPC_LIST);
 }
 
 static void test_a_follower_of_blocked_registers_does_not_stop_other_followers(void **state)
@@ -510,7 +520,7 @@ static void test_every_status_tells_of_a_blocked_register_until_it_is_free(void 
     assert_false(status_says(f, COORDINATOR, "unfinished transaction"));
     loses_asks = false;
     loses_rounds_of_home = true;
-    (void)scan(f);
+    (void)export(f);
     node_rig_run(&f->rig, 5000);
     for (unsigned i = 0; i < f->rig.count; i++)
         assert_true(status_says(f, i, "unfinished transaction"));
@@ -533,7 +543,7 @@ int main(void)
         TEST(test_a_watch_ends_with_a_commit_and_not_with_a_refusal),
         TEST(test_a_drop_deletes_what_a_commit_has_left_locked),
         TEST(test_a_backup_is_told_to_get_a_register_with_a_pending_change),
-        TEST(test_a_blocked_register_is_shown_as_unsettled),
+        TEST(test_only_an_export_passes_a_blocked_register),
         TEST(test_a_blocked_value_is_shown_although_one_owner_lacks_its_intent),
         TEST(test_pages_of_other_registers_do_not_wait),
         TEST(test_a_lock_without_a_change_needs_no_get),
