@@ -102,7 +102,7 @@ struct shoal_query_page {
 };
 
 /* Opens the reply to a query. Returns false, and leaves `ret_page` unchanged, if the reply is a
- * failure or has no page. shoal_page_incomplete applies to the reply too. */
+ * failure or has no page. */
 SHOAL_MUST_CHECK bool shoal_query_open(const struct shoal_reply *reply,
                                        struct shoal_query_page *ret_page);
 /* Returns the cursor of the entry that shoal_page_next will give next. A query with it continues

@@ -624,7 +624,7 @@ components:
         expires_ms: *time
         changed: {type: boolean}
         deleted: {type: boolean}
-        unsettled: {type: boolean, description: "The owners of this listed register differ and could not decide, so its state may be wrong."}
+        unsettled: {type: boolean, deprecated: true, description: Only gateways before 1.0 send it.}
         cursor: {type: string, description: Only in a query. The same query with this cursor continues behind this entry.}
         partition: {type: integer, description: The number by which a reset names this key.}
         items:
@@ -642,7 +642,7 @@ components:
       properties:
         entries: &states {type: array, items: {$ref: "#/components/schemas/State"}}
         cursor: {type: string, description: The last page has none.}
-        incomplete: {type: string, description: Why this page may lack registers. It is there only while too few of their owners vote.}
+        incomplete: {type: string, deprecated: true, description: Only gateways before 1.0 send it.}
     Indexes:
       type: object
       required: [indexes]

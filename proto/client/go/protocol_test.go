@@ -250,16 +250,18 @@ func TestAnAnswerOfTheWrongFormIsAnError(t *testing.T) {
 	}
 }
 
-func TestAnIteratorKeepsTheWarningOfAnEarlierPage(t *testing.T) {
-	c := startMock(t, nil, func(call heard) {
-		if call.option("cursor").text() == "c" {
-			call.answer("\x82\xa7entries\x90\xa6cursor\xc0")
-		} else {
-			call.answer("\x83\xa7entries\x90\xa6cursor\xc4\x01c\xaaincomplete\xa3why")
-		}
-	})
-	it := c.Registers("b").List(context.Background())
-	equal(t, []any{it.Next(), it.Err(), it.Incomplete()}, []any{false, nil, "why"})
+func TestAListingFailsAtAPageThatANodeHasMarked(t *testing.T) {
+	for cause, page := range map[string]string{
+		"why": "\x83\xa7entries\x90\xa6cursor\xc0\xaaincomplete\xa3why",
+		"cannot decide": "\x82\xa6cursor\xc0\xa7entries\x91\x82\xa3key\xc4\x01k" +
+			"\xa6values\x91\x82\xa7version\x01\xa9unsettled\xc3",
+	} {
+		page := page
+		c := startMock(t, nil, func(call heard) { call.answer(page) })
+		it := c.Registers("b").List(context.Background())
+		equal(t, it.Next(), false)
+		equal(t, errors.Is(it.Err(), ErrUnavailable) && strings.Contains(it.Err().Error(), cause), true)
+	}
 }
 
 func TestADropThatMayHaveMissedRegistersGoesOnAndThenFails(t *testing.T) {

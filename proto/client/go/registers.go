@@ -41,8 +41,8 @@ type Register struct {
 	Version uint64
 	// Expires is the zero time if the value never expires.
 	Expires time.Time
-	// Unsettled is set only in a listing or a scan, if the register's owners differ and could not
-	// decide. This state may then be wrong.
+	// Unsettled is always false, because a listing fails rather than guess. It stays for programs that
+	// read it.
 	Unsettled bool
 }
 
@@ -224,7 +224,6 @@ func (p *parser) listedRegister(r *request, entry value) Register {
 	state := entry.get("values").at(0)
 	register := p.register(r, state)
 	register.Key = p.text(entry.get("key"))
-	register.Unsettled = state.get("unsettled").bool()
 	return register
 }
 

@@ -5,10 +5,14 @@
 #include "proto/client/lib/answers/items.h"
 #include "proto/client/lib/callers.h"
 #include "proto/client/lib/wire/numbers.h"
+#include "proto/client/shoal_scan.h"
 #include "proto/client/shoal_transaction.h"
 #include "proto/msgpack/tree.h"
 
+#include <stdio.h>
+
 enum { MESSAGE_SIZE_MAX = 1024 }; /* longer messages of errors are cut */
+enum { PAGE_RETRY_MS = 200 };
 
 void reply_init(struct shoal_reply *reply, enum shoal_method method)
 {
@@ -371,6 +375,37 @@ void reply_check_snapshot(struct shoal_reply *reply, uint64_t count, const char 
         return;
     shoal_reply_fini(reply);
     fail_malformed(reply, node);
+}
+
+/* The search spares nearly all pages a walk through their entries. */
+static bool page_has_unsettled(const struct shoal_reply *reply)
+{
+    static const char mark[] = "unsettled";
+    struct shoal_scan_page page;
+    struct shoal_entry entry;
+
+    if (reply->failed || !memmem(reply->result.data, reply->result.size, mark, strlen(mark)) ||
+        !shoal_scan_open(reply, &page))
+        return false;
+    while (shoal_page_next(&page.keys, &entry)) {
+        if (shoal_entry_is_unsettled(&entry))
+            return true;
+    }
+    return false;
+}
+
+void reply_check_page(struct shoal_reply *reply, const char *node)
+{
+    const struct shoal_bytes why = shoal_page_incomplete(reply);
+    char message[RPC_MESSAGE_SIZE_MAX] = "the owners of a register cannot decide its state now";
+
+    if (why.size > 0)
+        (void)snprintf(message, sizeof(message), "%.*s", (int)why.size, (const char *)why.data);
+    else if (!page_has_unsettled(reply))
+        return;
+    shoal_reply_fini(reply);
+    reply_fail(reply, "unavailable", REASON_NONE, node, message);
+    reply->retry_after_ms = PAGE_RETRY_MS;
 }
 
 struct shoal_register shoal_register_of(const struct shoal_reply *reply)

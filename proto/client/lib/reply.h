@@ -51,6 +51,10 @@ void reply_check_typed(struct shoal_reply *reply, const char *node);
 /* The same for a snapshot, which must have exactly `count` registers. */
 void reply_check_snapshot(struct shoal_reply *reply, uint64_t count, const char *node);
 
+/* Turns a page of registers into the failure `unavailable` if it has a guess, or may lack some. A
+ * node of 0.15 sends such a page where later ones fail. */
+void reply_check_page(struct shoal_reply *reply, const char *node);
+
 /* Fills in a failure that the client itself has found. */
 void reply_fail(struct shoal_reply *reply, const char *code, enum rpc_reason reason,
                 const char *node, const char *message);

@@ -258,7 +258,7 @@ export interface RegisterEntry<Value = Buffer> extends Omit<Register<Value>, 'va
   bucket: Buffer;
   /** Its whole name, including the prefix. */
   key: Buffer;
-  /** Only if its owners differ, and could not decide. This state may then be wrong. */
+  /** Never set, because a listing fails rather than guess. It stays for programs that read it. */
   unsettled?: true;
   /** Only in a query: pass it as `cursor` to go on after this entry. */
   cursor?: string;
@@ -359,14 +359,14 @@ export interface Registers {
    */
   modify(bucket: Data, key: Data, change: Change<Buffer, Data>, options?: RegisterModifyOptions): Promise<Register>;
   /**
-   * Yields the registers of a bucket, or with `null` of all buckets, unsorted. It is not a snapshot. If a page may lack
-   * registers, it goes on with a `ShoalWarning`.
+   * Yields the registers of a bucket, or with `null` of all buckets, unsorted. It is not a snapshot. It reads most regions,
+   * and fails at a register that `get` could not read either.
    * @returns Entries with `key` and `version`. They have a `value` only with the option `values`.
    * @throws {@link ShoalError} as for `get`, while you iterate.
    */
   list(bucket: Data | null, options?: RegisterListOptions): AsyncGenerator<RegisterEntry, void>;
   /**
-   * Yields a range of registers in byte order, with the entries, warnings and errors of `list`. It reads a majority of
+   * Yields a range of registers in byte order, with the entries and errors of `list`. It reads a majority of
    * the owners, unless this call names `consistency` or `r`. {@link Client.scan} shows pagination, and queries, which
    * work for registers too.
    */

@@ -20,8 +20,6 @@ static json_t *json_of_entry(const struct http_request *request, struct shoal_en
 
     if (version)
         http_set_number(json, "version", version);
-    if (shoal_entry_is_unsettled(entry))
-        json_object_set_new(json, "unsettled", json_true());
     if (!request->options.plain.return_body)
         return json;
     while (shoal_entry_next(entry, &value))
@@ -45,10 +43,8 @@ static json_t *json_of_cursor(struct shoal_bytes cursor)
 }
 
 /* Takes over the reference to `cursor`, which is NULL for the last page. */
-static void answer_page(struct http_request *request, const struct shoal_reply *reply,
-                        struct shoal_page keys, json_t *cursor)
+static void answer_page(struct http_request *request, struct shoal_page keys, json_t *cursor)
 {
-    const struct shoal_bytes incomplete = shoal_page_incomplete(reply);
     json_t *entries = json_array(), *json;
     struct shoal_entry entry;
     struct shoal_typed typed;
@@ -61,10 +57,7 @@ static void answer_page(struct http_request *request, const struct shoal_reply *
             json_object_set_new(json, "cursor", json_stringn(behind.data, behind.size));
         json_array_append_new(entries, json);
     }
-    json = json_pack("{s:o, s:o*}", "entries", entries, "cursor", cursor);
-    if (incomplete.size > 0)
-        json_object_set_new(json, "incomplete", json_stringn(incomplete.data, incomplete.size));
-    http_answer_json(request, 200, json);
+    http_answer_json(request, 200, json_pack("{s:o, s:o*}", "entries", entries, "cursor", cursor));
 }
 
 static void fail_page(struct http_request *request, const struct shoal_reply *reply)
@@ -85,7 +78,7 @@ static void on_page(struct gateway_call *call, struct shoal_reply *reply)
         fail_page(request, reply);
         return;
     }
-    answer_page(request, reply, page.keys,
+    answer_page(request, page.keys,
                 page.cursor_size > 0 ? json_of_cursor(shoal_view(page.cursor, page.cursor_size))
                                      : NULL);
 }
@@ -97,7 +90,7 @@ static void on_query_page(struct gateway_call *call, struct shoal_reply *reply)
     struct shoal_query_page page;
 
     if (shoal_query_open(reply, &page))
-        answer_page(request, reply, page.keys, page.cursor[0] ? json_string(page.cursor) : NULL);
+        answer_page(request, page.keys, page.cursor[0] ? json_string(page.cursor) : NULL);
     else
         fail_page(request, reply);
 }

@@ -140,8 +140,7 @@ COMMAND(LIST, tool_list, ROUTES, "list", "BUCKET", 1, 1,
     "list fruit --prefix a",
     "One key on each line, unsorted. With --json each line is an object with the key\n"
     "in base64: use that for keys that may contain line ends. The nodes read all\n"
-    "records of the bucket for this, also with --prefix; scan does not.\n"
-    "Exit code 3: registers may be missing, because too few owners vote.\n")
+    "records of the bucket for this, also with --prefix; scan does not.\n")
 COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
     "consistency r prefix after before reverse limit values registers retry-seconds where missing "
     "order-by at-least above at-most below starts-with cursor print-cursor",
@@ -159,8 +158,7 @@ COMMAND(SCAN, tool_scan, ROUTES, "scan", "BUCKET", 1, 1,
     "  shoal scan tickets --where '{\"status\": \"open\"}' --order-by created --limit 20\n"
     "If it finds nothing because of a likely mistake, standard error says which.\n"
     "Each result has a cursor, which --json or --print-cursor shows. For the next page,\n"
-    "repeat the query, and give the cursor of the last line to --cursor.\n"
-    "Exit code 3: registers may be missing, because too few owners vote.\n")
+    "repeat the query, and give the cursor of the last line to --cursor.\n")
 COMMAND(INDEX, tool_index, 0, "index", "[BUCKET [FIELD...]]", 0, MANY, "drop seconds",
     "lists, declares or drops secondary indexes",
     "index tickets status created",

@@ -21,8 +21,7 @@ static bool repeats_page(struct patience *patience, const struct tool *tool,
                          const struct shoal_reply *reply)
 {
     const uint64_t seconds = MIN(tool->arguments.retry_seconds, (uint64_t)INCOMPLETE_SECONDS);
-    const bool reads = reply->method == SHOAL_LIST || reply->method == SHOAL_SCAN ||
-                       reply->method == SHOAL_CHANGES;
+    const bool reads = reply->method == SHOAL_LIST || reply->method == SHOAL_CHANGES;
     const struct shoal_bytes why =
         reads || reply->method == SHOAL_DROP ? shoal_page_incomplete(reply) : shoal_view(NULL, 0);
 

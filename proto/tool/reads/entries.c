@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/reads/entries.h"
 
-#include "proto/tool/backup/import/jobs.h"
 #include "proto/tool/io/terminal.h"
 
 bool entries_next(struct shoal_page *page, struct shoal_entry *ret_entry, enum shoal_type *ret_type)
@@ -13,15 +12,6 @@ bool entries_next(struct shoal_page *page, struct shoal_entry *ret_entry, enum s
         return false;
     *ret_type = typed.type;
     return shoal_page_next(page, ret_entry);
-}
-
-bool entry_warn_if_unsettled(const struct shoal_entry *entry)
-{
-    if (!shoal_entry_is_unsettled(entry))
-        return false;
-    import_complain_of(entry->bucket, entry->key, "unsettled",
-                       "the owners of this register cannot decide its state now");
-    return true;
 }
 
 json_t *json_view(struct shoal_bytes view)

@@ -9,9 +9,6 @@
  * that of a set or map as MessagePack, as from an untyped get. */
 bool entries_next(struct shoal_page *page, struct shoal_entry *ret_entry,
                   enum shoal_type *ret_type);
-/* Names the entry on standard error, and returns true, if it is a register whose state is not
- * certain. */
-bool entry_warn_if_unsettled(const struct shoal_entry *entry);
 /* Returns the bytes as a JSON string in base64. */
 json_t *json_view(struct shoal_bytes view);
 json_t *entry_json(struct shoal_entry entry, enum shoal_type type, bool with_values);

@@ -62,7 +62,6 @@ static enum keys_found find_keys(const struct tool *tool, const char *prefix, ui
                                  .options = arguments->options,
                                  .once = true};
     struct shoal_page page = {0};
-    enum keys_found if_empty = KEYS_NONE;
 
     list.options.set &= SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
     list.options.set |= kind;
@@ -73,12 +72,10 @@ static enum keys_found find_keys(const struct tool *tool, const char *prefix, ui
         if (interrupted() || shoal_call(tool->shoal, &list, &reply) != 0 ||
             !shoal_page_open(&reply, &page))
             return KEYS_UNKNOWN;
-        if (shoal_page_incomplete(&reply).size > 0)
-            if_empty = KEYS_UNKNOWN;
     } while (page.count == 0 && page.cursor_size > 0 && reach == ALL_PAGES);
     if (page.count > 0)
         return KEYS_SOME;
-    return page.cursor_size > 0 ? KEYS_UNKNOWN : if_empty;
+    return page.cursor_size > 0 ? KEYS_UNKNOWN : KEYS_NONE;
 }
 
 enum keys_found find_registers(const struct tool *tool, const char *prefix)

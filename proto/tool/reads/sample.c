@@ -13,6 +13,10 @@ static bool submit_list(const struct tool *tool, struct shoal_bytes bucket, uint
         .method = SHOAL_LIST, .bucket = bucket, .options = tool->arguments.options, .once = true};
 
     list.options.set &= SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R;
+    if (kind == SHOAL_OPTION_REGISTERS && list.options.set == 0) { /* other regions are too far */
+        list.options.set = SHOAL_OPTION_R;
+        list.options.r = SHOAL_LOCAL_QUORUM;
+    }
     list.options.set |=
         kind | SHOAL_OPTION_RETURN_BODY | SHOAL_OPTION_TIMEOUT_MS | SHOAL_OPTION_LIMIT;
     list.options.n = size;
@@ -43,7 +47,7 @@ static bool take_page(struct sample *sample, const struct shoal_reply *reply, si
 
     if (!shoal_page_open(reply, &page))
         return false;
-    sample->is_whole &= page.cursor_size == 0 && shoal_page_incomplete(reply).size == 0;
+    sample->is_whole &= page.cursor_size == 0;
     for (enum shoal_type type; entries_next(&page, &entry, &type);) {
         for (; shoal_entry_next(&entry, &value); ++*ret_count) {
             const struct bytes view = bytes_of(value.bytes.data, value.bytes.size);

@@ -43,7 +43,6 @@ static enum exit_code take_page(struct scan *scan, struct shoal_page keys, struc
     buffer_append(&scan->cursor, next.data, next.size);
     for (struct shoal_bytes cursor = shoal_page_entry_cursor(&keys);
          entries_next(&keys, &entry, &type); cursor = shoal_page_entry_cursor(&keys)) {
-        (void)entry_warn_if_unsettled(&entry);
         print_entry(&scan->tool->arguments, entry, type, cursor);
     }
     return fflush(stdout) != 0 || ferror(stdout) ? TOOL_ERROR : TOOL_OK;
@@ -166,7 +165,7 @@ static enum exit_code walk(struct scan *scan)
     } while (scan->cursor.size > 0 && scan->left > 0);
     if (scan->left == limit && !scan->tool->arguments.query_cursor.data)
         explain_empty_result(scan);
-    return scan->patience.incomplete ? TOOL_INCOMPLETE : TOOL_OK;
+    return TOOL_OK;
 }
 
 enum exit_code tool_scan(struct tool *tool)

@@ -16,7 +16,9 @@ from harness.exports import tool
 from harness.gateway import Gateway
 from harness.loops import add_with_loops
 from harness.manual import ROOT
+from harness.proxy import Proxy
 from harness.python_client import shoal
+from harness.redis_port import add_gateway
 from harness.tokens import needs, start_with_tokens
 
 KEYS = [f'{user}/{i:04}'.encode() for user in ('ann', 'bob') for i in range(300)]
@@ -30,21 +32,19 @@ async function all(entries) {
   for await (const entry of entries) found.push(entry);
   return found;
 }
-let warnings = 0;
-process.on('warning', ({ message }) => warnings += message.includes('may lack registers'));
 const events = db.bucket('events', { codec: JSON, consistency: 'one' }).registers;
-const [last] = await all(events.scan({ prefix: 'ann/', reverse: true, limit: 1, values: true }));
-assert.deepEqual([String(last.key), last.value, last.unsettled],
-  ['ann/0299', 299, JSON.parse(process.argv[2]) || undefined]);
-if (!last.unsettled) {
+if (process.argv[2]) {
+  for (const entries of [events.scan({ timeoutMs: 600 }), events.list({ timeoutMs: 600 })]) {
+    await assert.rejects(all(entries), { code: 'unavailable', message: new RegExp(process.argv[2]) });
+  }
+} else {
+  const [last] = await all(events.scan({ prefix: 'ann/', reverse: true, limit: 1, values: true }));
+  assert.deepEqual([String(last.key), last.value], ['ann/0299', 299]);
   await events.put(last.key, 299, { ifMatch: last.version });
   assert.equal((await all(db.registers.scan('events', { after: 'ann/0000', r: 'quorum' }))).length, 599);
   await assert.rejects(all(events.scan({ limit: 1.5 })), { code: 'bad_request' });
+  assert.equal((await all(events.list())).length, 600);
 }
-await all(events.list());
-await all(events.list());
-await new Promise(setImmediate);
-assert.equal(warnings, last.unsettled ? 3 : 0);
 await db.close();
 """
 
@@ -104,7 +104,7 @@ def test_registers_are_scanned_in_order_by_all_clients(cluster):
         db.put('events', 'ann/plain', 'v', w=3)
         check_python(db, nodes[0].address)
         check_tool_and_http(cluster, nodes[1])
-        execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS, nodes[2].address, 'false')
+        execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS, nodes[2].address)
 
         nodes[3].stop()
         db.registers.delete_many('events', KEYS[:400])
@@ -114,7 +114,22 @@ def test_registers_are_scanned_in_order_by_all_clients(cluster):
         assert keys_of(db, r='all') == KEYS[401:]
 
 
-def test_every_client_is_told_of_an_unsettled_register(cluster, caplog):
+def check_all_fail(cluster, node, cause):
+    with shoal.Client(node.address, timeout_ms=REQUEST_TIMEOUT_MS) as db:
+        events = db.bucket('events', codec=json, consistency='one').registers  # The level must not apply.
+        for entries in events.scan(timeout_ms=600), events.list(timeout_ms=600):
+            with pytest.raises(shoal.Unavailable, match=cause):
+                next(entries)
+    execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS, node.address, cause)
+    http = Gateway(cluster, [node]).start().http()
+    for command in 'scan', 'list':
+        done = tool(node, command, 'events', '--registers', '--retry-seconds', '0', '--timeout-ms', '600',
+                    code=2)
+        assert done.stdout == '' and cause in done.stderr, done
+        assert cause in str(http(503, 'GET', f'/v1/{command}/events?registers=true&timeout_ms=600').json)
+
+
+def test_every_client_fails_while_too_few_owners_vote(cluster):
     a, b, c = nodes = cluster.start('abc', partitions=16)
     wait_voting(nodes)
     fill(a, [b'ann/0299'])
@@ -123,20 +138,29 @@ def test_every_client_is_told_of_an_unsettled_register(cluster, caplog):
     b.stop()  # It returns from a copy, so it does not vote on registers while a is away.
     shutil.copytree(b.data.rename(b.data.with_name('original')), b.data)
     b.start()
-    wait_until('b scans', lambda: c.call('scan', 'events', {'registers': True}))
-    with shoal.Client(c.address, timeout_ms=REQUEST_TIMEOUT_MS) as db:
-        events = db.bucket('events', codec=json, consistency='one').registers  # The level must not apply.
-        for entries in events.scan(values=True), events.list(values=True):
-            caplog.clear()
-            with pytest.warns(RuntimeWarning, match='may lack registers, because too few owners vote'):
-                assert [(entry.value, entry.unsettled) for entry in entries] == [(299, True)]
-            assert 'may lack registers' in caplog.text
-    execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS, c.address, 'true')
-    assert '"events" "ann/0299": unsettled' in tool(c, 'scan', 'events', '--registers', code=3).stderr
-    http = Gateway(cluster, [c]).start().http()
-    for route in 'scan', 'list':
-        page = http(200, 'GET', f'/v1/{route}/events?registers=true').json
-        assert page['entries'][0]['unsettled'] and 'too few owners vote' in page['incomplete']
+    wait_whole([b, c])  # The libraries may ask either.
+    wait_until('b scans', lambda: c.call('scan', 'events', {'registers': True, 'r': 1}))
+    check_all_fail(cluster, c, 'too few owners vote')
+
+
+@pytest.mark.parametrize('mark', ['unsettled', 'incomplete'])
+def test_no_client_passes_on_a_page_that_a_node_of_the_last_release_has_marked(cluster, mark):
+    def edit(result):
+        for member in result.get('members', ()) if 'owners' in result else ():  # keeps clients at the proxy
+            member['address'], member['ports'] = proxy.address, [int(proxy.address.split(':')[1])]
+        if 'entries' in result and mark == 'incomplete':
+            result['incomplete'] = 'planted'
+        for entry in result.get('entries', ()) if mark == 'unsettled' else ():
+            entry['values'][0]['unsettled'] = True
+
+    node, = cluster.start('a', partitions=16)
+    wait_voting([node])
+    fill(node, [b'ann/0299'])
+    node.call('register_put', 'redis', 'k', 'v')
+    proxy, cause = Proxy(node), 'planted' if mark == 'incomplete' else 'cannot decide'
+    proxy.edit = edit
+    check_all_fail(cluster, proxy, cause)
+    assert cause in str(add_gateway(cluster, [proxy], '--timeout-ms', '600').start().connect()('KEYS', '*'))
 
 
 def test_a_token_scans_only_the_registers_of_its_buckets(cluster):

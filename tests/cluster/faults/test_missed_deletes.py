@@ -10,6 +10,7 @@ from harness.exports import tool
 
 REGISTERS = {'registers': True, 'return_body': True}
 QUERY = {**REGISTERS, 'query': '{"where": {"n": 1}}'}
+EXPORT = {**REGISTERS, 'deleted': True}
 QUICKLY = '--retry-seconds', '0'
 
 
@@ -31,7 +32,7 @@ def forget_a_delete(a, b, c):
     older.rename(b.data)
     b.start()
     c.start()
-    wait_until('b and c answer', lambda: all(c.call(method, 'b', REGISTERS) for method in ('list', 'scan')))
+    wait_until('b and c answer', lambda: c.call('list', 'b', EXPORT))
 
 
 def test_every_reader_marks_or_refuses_a_deleted_value(cluster):
@@ -43,11 +44,13 @@ def test_every_reader_marks_or_refuses_a_deleted_value(cluster):
     wait_until('the query works', lambda: states(c.call('scan', 'b', QUERY)))
     forget_a_delete(a, b, c)
 
-    for method in 'list', 'scan':
-        assert [(state['value'], state['unsettled']) for state in states(c.call(method, 'b', REGISTERS))] == \
-            [(b'{"n": 1}', True)]
-    with pytest.raises(Refused, match='unavailable|timeout'):
-        c.call('scan', 'b', {**QUERY, 'timeout_ms': 1000})
+    assert [(state['value'], state['unsettled']) for state in states(c.call('list', 'b', EXPORT))] == \
+        [(b'{"n": 1}', True)]
+    for method, options in ('list', REGISTERS), ('scan', REGISTERS), ('scan', QUERY):
+        with pytest.raises(Refused, match='unavailable|timeout|not_ready'):
+            c.call(method, 'b', {**options, 'timeout_ms': 1000})
+    error = refused('unavailable', 'too few owners', c.call, 'list', 'b', REGISTERS)
+    assert error.details['retry_after_ms'] == 100  # After so short a pause, the libraries keep trying.
     refused('unavailable', 'too few owners', c.call, 'follow', 'b', REGISTERS)
     assert '"b" "k": unsettled' in tool(c, 'export', *QUICKLY, code=2).stderr
     tool(c, 'drop', 'b', '--registers', *QUICKLY, code=2)

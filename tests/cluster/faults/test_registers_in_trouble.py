@@ -2,6 +2,8 @@
 """Registers can be deleted on full disks, and listings, drops and backups say when they may miss some."""
 import contextlib
 import errno
+import importlib
+import itertools
 import json
 import random
 import shutil
@@ -11,7 +13,7 @@ import pytest
 from harness import redis_port
 from harness.backups import Backups
 from harness.client_rules import CLIENTS, execute
-from harness.cluster import REQUEST_TIMEOUT_MS, mounted, refused, wait_until, wait_voting, wait_whole
+from harness.cluster import REQUEST_TIMEOUT_MS, Refused, mounted, refused, wait_until, wait_voting, wait_whole
 from harness.exports import tool
 from harness.python_client import shoal
 
@@ -23,6 +25,17 @@ await assert.rejects(db.registers.drop('js'),
   { code: 'unavailable', mayApply: true, message: /may have missed registers, because too few/ });
 await db.close();
 """
+NODE_JS_CLEAR = """
+import { throwaway } from './lib/testing.js';
+process.env.SHOALD = process.argv[1];
+const cluster = await throwaway();
+try {
+  await cluster.clear();
+} catch (error) {
+  console.log(error.message);
+}
+await cluster.stop();
+"""
 
 
 def fill(path):
@@ -32,16 +45,22 @@ def fill(path):
     assert error.value.errno == errno.ENOSPC
 
 
+def start_on_small_disks(cluster, stack):
+    nodes = cluster.add_group('abc', partitions=16, segment_bytes='1 MiB', loops=1)
+    disks = [stack.enter_context(mounted(node.directory / 'small', '-t', 'tmpfs', '-o', 'size=48m', 'none'))
+             for node in nodes]
+    for node, disk in zip(nodes, disks):
+        node.settings['data_dir'] = disk / 'data'
+        node.start()
+    wait_voting(nodes)
+    return nodes, disks
+
+
 def test_registers_are_deleted_on_full_disks_after_a_restart(cluster):
     """The large values are several times the room that is left, so compaction must keep up."""
     with contextlib.ExitStack() as stack:
-        nodes = a, _, _ = cluster.add_group('abc', partitions=16, segment_bytes='1 MiB', loops=1)
-        disks = [stack.enter_context(mounted(node.directory / 'small', '-t', 'tmpfs', '-o', 'size=48m',
-                                             'none')) for node in nodes]
-        for node, disk in zip(nodes, disks):
-            node.settings['data_dir'] = disk / 'data'
-            node.start()
-        wait_voting(nodes)
+        nodes, disks = start_on_small_disks(cluster, stack)
+        a = nodes[0]
         redis = redis_port.add_gateway(cluster, nodes).start().connect()
         assert redis.pipeline(*[('SET', f'k{i}', 'v') for i in range(20)]) == ['OK'] * 20
         for i in range(120):
@@ -62,6 +81,71 @@ def test_registers_are_deleted_on_full_disks_after_a_restart(cluster):
         wait_until('there is room', lambda: a.call('register_put', 'large', 'k0', 'v'))
 
 
+def proposed_by(node, bucket):
+    def first_owner(name):
+        return node.call('locate', *name, {'registers': True})['owners'][0]['name']
+
+    names = ((bucket, f'k{i}') for i in itertools.count())
+    return list(itertools.islice((name for name in names if first_owner(name) == node.name), 3))
+
+
+def leave_undecided(nodes, disks, names):
+    """Only their proposer stores these puts. The others have no room for a get to complete them."""
+    a, *others = nodes
+    for disk in disks[1:]:
+        fill(disk / 'filler')
+    wait_until('they notice', lambda: all('all writes except deletes' in node.log() for node in others))
+    for name in names:
+        with pytest.raises(Refused, match='unavailable|timeout'):
+            a.call('register_put', *name, 'new', {'timeout_ms': 200})
+
+
+def clear(language, program):
+    """Returns the message of the error, if the fixture has one."""
+    if language == 'node':
+        return execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS_CLEAR, str(program))
+    with importlib.import_module('shoal.testing').Throwaway() as throwaway:
+        try:
+            return throwaway.clear()
+        except shoal.ShoalError as error:
+            return str(error)
+
+
+@pytest.mark.parametrize('language', ['python', 'node'])
+def test_only_listings_stop_at_registers_that_full_disks_leave_undecided(cluster, monkeypatch, language):
+    with contextlib.ExitStack() as stack:
+        nodes, disks = start_on_small_disks(cluster, stack)
+        a = nodes[0]
+        a.call('put', 'other', 'plain', 'v')
+        backups = Backups(cluster, a)
+        backups.take()
+        names = proposed_by(a, 'redis') + proposed_by(a, 'b')
+        for name in names:
+            a.call('register_put', *name, 'old')
+        leave_undecided(nodes, disks, names)
+        at_a = '--no-route', '--retry-seconds', '0'
+
+        listed = tool(a, 'list', 'b', '--registers', '--timeout-ms', '600', *at_a, code=2)
+        assert 'the page needs a get of a register' in listed.stderr, listed
+        assert len(tool(a, 'list', 'b', '--registers', '--r', '1', *at_a).stdout.split()) == 3
+        exported = tool(a, 'export', *at_a, code=2)
+        assert ': unsettled' in exported.stderr and exported.stdout.count('register_version') == len(names)
+        planned = backups.run('restore', '--exact', '--plan', '--timeout-ms', '1000', *at_a)
+        assert 'plan for backup' in planned.stdout and 'the page needs a get' not in planned.stderr, planned
+        assert redis_port.add_gateway(cluster, [a], '--no-route').start().connect()('FLUSHDB') == 'OK'
+
+        program = cluster.directory / 'pretend'  # Like `shoald --throwaway`, it prints an address and waits.
+        program.write_text(f'#!/bin/sh\necho {a.address}\nexec cat >/dev/null\n')
+        program.chmod(0o700)
+        monkeypatch.setenv('SHOALD', str(program))
+        # If a answers late, a drop sees only the old versions. Its deletes then lose, and time out.
+        for _ in range(5):
+            if not (failure := clear(language, program)):
+                break
+            assert 'the page needs a get' not in failure
+        assert tool(a, 'list', 'b', '--registers', *at_a).stdout == ''
+
+
 def test_exports_and_backups_say_that_they_may_lack_registers(cluster):
     nodes = a, b, c = cluster.start('abc', partitions=16)
     wait_voting(nodes)
@@ -80,7 +164,7 @@ def test_exports_and_backups_say_that_they_may_lack_registers(cluster):
     copy.rename(b.data)
     b.start()
     c.start()
-    wait_until('b answers', lambda: 'incomplete' in c.call('list', 'b', {'registers': True}))
+    wait_until('b answers', lambda: 'incomplete' in c.call('list', 'b', {'registers': True, 'deleted': True}))
 
     done = tool(c, 'export', '--retry-seconds', '0', code=2)
     assert '"plain"' in done.stdout and 'may lack registers' in done.stderr, done
@@ -96,9 +180,8 @@ def test_exports_and_backups_say_that_they_may_lack_registers(cluster):
     listed = backups.run('backups', '--verify')
     assert listed.returncode == 0 and listed.stdout.count('(may lack registers)') == 1, listed
     assert 'may lack registers' in tool(c, 'export', '--backup', backups.path, code=3).stderr
-    for source in ('--backup', backups.path), ('--retry-seconds', '0'):
-        counted = tool(c, 'list', 'b', '--registers', '--count', '--json', *source, code=3)
-        assert json.loads(counted.stdout) == {'count': 0, 'may_lack_registers': True}
+    counted = tool(c, 'list', 'b', '--registers', '--count', '--json', '--backup', backups.path, code=3)
+    assert json.loads(counted.stdout) == {'count': 0, 'may_lack_registers': True}
     assert json.loads(tool(c, 'drop', 'other', '--json').stdout)['registers_left'] is None
 
     a.start()

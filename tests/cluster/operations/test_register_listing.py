@@ -93,7 +93,7 @@ def test_list_drop_and_locate_keep_the_two_kinds_of_key_apart(cluster):
     assert set(registers(nodes)) == {(b'bk', b'1'), LONGEST} and not tool(node, 'list', 'b').stderr
 
 
-def test_registers_that_cannot_be_settled_stop_no_listing_but_fail_an_export(cluster):
+def test_registers_that_cannot_be_settled_stop_a_listing_but_no_export(cluster):
     a, b, c = with_registers(cluster.start('abc', partitions=16))
     names = [f'{i}-' + 'long' * 20 for i in range(3)]
     for name in names:
@@ -104,19 +104,20 @@ def test_registers_that_cannot_be_settled_stop_no_listing_but_fail_an_export(clu
     b.stop()  # It returns from a copy, so it does not vote on registers while a is away.
     shutil.copytree(b.data.rename(b.data.with_name('original')), b.data)
     b.start()
-    found = wait_until('b lists', lambda: registers([c], 'b'))
+    found = wait_until('b lists', lambda: registers([c], 'b', deleted=True))
     assert [(held['value'], held['unsettled']) for held in found.values()] == [(b'v', True)] * 3
-    listed = tool(c, 'list', 'b', '--registers', '--retry-seconds', '0', code=3)
+    listed = tool(c, 'list', 'b', '--registers', '--retry-seconds', '0', '--timeout-ms', '600', code=2)
     exported = tool(c, 'export', 'b', '--retry-seconds', '0', code=2)
-    assert sorted(listed.stdout.split()) == names
+    assert listed.stdout == '' and 'too few owners vote' in listed.stderr, listed
+    assert sorted(tool(c, 'list', 'b', '--registers', '--r', '1').stdout.split()) == names
     for name in names:
-        assert f'"b" "{name}": unsettled' in listed.stderr and f'"b" "{name}": unsettled' in exported.stderr
+        assert f'"b" "{name}": unsettled' in exported.stderr
     assert 'the 3 registers named above' in exported.stderr
     assert json.loads(exported.stdout.splitlines()[-1])['keys'] == 4
     assert 'unsettled' not in tool(c, 'export', 'b', '--r', '1').stderr
 
     a.start()
-    wait_until('they are settled', lambda: not any('unsettled' in held for held in registers([c]).values()))
+    wait_until('they are settled', lambda: len(registers([c])) == 3)
 
 
 def file_of(*lines):

@@ -94,15 +94,6 @@ export function isTemporary({ code, details }) {
   return TEMPORARY.includes(code) && !details?.other_cluster;
 }
 
-/** Returns a function that takes each page of one listing, and warns of the first that may lack registers. */
-export function incompleteWarner() {
-  let warned = false;
-  return (/** @type {{ incomplete?: string }} */ { incomplete }) => {
-    if (incomplete && !warned) warn(`this listing may lack registers, because ${incomplete}`);
-    warned ||= Boolean(incomplete);
-  };
-}
-
 /** @param {string} message */
 export function warn(message) {
   process.emitWarning(message, 'ShoalWarning');

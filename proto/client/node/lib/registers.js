@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { refuseSurplus } from './arguments.js';
 import { now } from './clock.js';
 import { drop } from './drop.js';
-import { Conflict, Timeout, errorOf, incompleteWarner } from './errors.js';
+import { Conflict, Timeout, errorOf } from './errors.js';
 import { chooseExpiry, refuseOwnWrite, runOn } from './functions.js';
 import { AnyTtl, anyTtl, checkTimeout, exact, protocolOptions, toBytes, toInt64 } from './options.js';
 import { manyRegisters } from './batches/register_many.js';
@@ -34,7 +34,7 @@ export function registerOf(answer) {
 /** @param {Answer} entry @param {boolean} withValue */
 function entryOf({ bucket, key, values }, withValue) {
   const { value, ...rest } = registerOf(values[0]);
-  return { bucket, key, ...withValue && { value }, ...rest, ...values[0].unsettled && { unsettled: true } };
+  return { bucket, key, ...withValue && { value }, ...rest };
 }
 
 /**
@@ -173,12 +173,23 @@ export class Registers {
   async* list(bucket, options) {
     const name = bucket === null ? null : toBytes('bucket', bucket, 1, 255);
     const { values = false, ...sent } = protocolOptions('register_list', options);
-    const warnIfIncomplete = incompleteWarner();
     const entries = (/** @type {Answer} */ page) => page.entries.map((/** @type {Answer} */ each) => entryOf(each, values));
     for (let cursor = Buffer.alloc(0); cursor !== null;) {
       const page = await this.#request(null, { ...sent, return_body: values, registers: true, cursor })
         .page('list', name, entries);
-      warnIfIncomplete(page);
+      cursor = page.cursor;
+      yield* page.result;
+    }
+  }
+
+  /**
+   * The bucket of each register, for a drop of them all. `deleted` lets a page pass those that cannot be decided.
+   * @param {Registers} registers @returns {AsyncGenerator<{bucket: Buffer}, void>}
+   */
+  static async* toDrop(registers) {
+    for (let cursor = Buffer.alloc(0); cursor !== null;) {
+      const page = await registers.#request(null, { registers: true, deleted: true, cursor })
+        .page('list', null, ({ entries }) => entries.filter((/** @type {Answer} */ each) => each.values[0].value !== null));
       cursor = page.cursor;
       yield* page.result;
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Takes a scan from page to page, for plain keys and for registers.
-import { errorOf, incompleteWarner } from './errors.js';
+import { errorOf } from './errors.js';
 import { toBytes } from './options.js';
 import { withQuery } from './query.js';
 
@@ -22,12 +22,10 @@ export async function* scan(newRequest, bucket, options, entryOf) {
   }
   // Without a limit, the caller may stop after a few keys.
   let pageMax = limit === Infinity ? 100 : 1000;
-  const warnIfIncomplete = incompleteWarner();
   const withCursor = (/** @type {any} */ entry) => Object.assign(entryOf(entry), { cursor: entry.cursor.toString() });
   for (let cursor = first, left = limit; cursor !== null && left > 0; pageMax = 1000) {
     const page = await newRequest({ ...sent, return_body: values, limit: Math.min(left, pageMax), cursor })
       .page('scan', name, ({ entries }) => entries.map(sent.query ? withCursor : entryOf));
-    warnIfIncomplete(page);
     cursor = page.cursor;
     left -= page.result.length;
     yield* page.result;

@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import { Client } from './client.js';
+import { Registers } from './registers.js';
 
 /** @import { AddressInfo } from 'node:net' */
 
@@ -43,7 +44,7 @@ async function clear(address) {
   const db = connect(address);
   try {
     for (const bucket of await bucketsOf(db.list(null, { r: 'all' }))) await db.drop(bucket, { r: 'all', w: 'all' });
-    for (const bucket of await bucketsOf(db.registers.list(null))) await db.registers.drop(bucket);
+    for (const bucket of await bucketsOf(Registers.toDrop(db.registers))) await db.registers.drop(bucket);
     const indexes = await db.indexes();
     for (const { bucket, fields } of indexes.slice(INDEXES_KEPT, -INDEXES_KEPT)) await db.dropIndex(bucket, fields);
   } finally {

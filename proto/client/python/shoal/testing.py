@@ -5,6 +5,7 @@ import shutil
 import socket
 import subprocess
 
+from ._steps import follow
 from ._sync import Client
 from ._typing import Self
 
@@ -65,7 +66,7 @@ class Throwaway:
         with self.client() as db:
             for bucket in {entry.bucket for entry in db.list(r='all')}:
                 db.drop(bucket, r='all', w='all')
-            for bucket in {register.bucket for register in db.registers.list()}:
+            for bucket in follow(db.registers._calls.buckets(), db._run):
                 db.registers.drop(bucket)
             for index in db.indexes()[_INDEXES_KEPT:-_INDEXES_KEPT]:
                 db.drop_index(index.bucket, *index.fields)

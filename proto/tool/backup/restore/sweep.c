@@ -130,7 +130,8 @@ static void take_page(struct sweep *sweep, struct import *import, struct shoal_p
 
     for (bool deleted = next_is_deleted(page); shoal_page_next(page, &entry);
          deleted = next_is_deleted(page)) {
-        if (!positions_lack(&sweep->saved, position_of(sweep, entry.bucket, entry.key, registers)))
+        if ((deleted && import->plans) ||
+            !positions_lack(&sweep->saved, position_of(sweep, entry.bucket, entry.key, registers)))
             continue;
         if (!key_set_has(&sweep->buckets, entry.bucket, shoal_view(NULL, 0)))
             sweep->foreign += !deleted;
@@ -184,7 +185,8 @@ static bool walk(struct sweep *sweep, struct import *import, bool registers)
     uint64_t count = 0;
 
     request.options.set |= registers ? SHOAL_OPTION_REGISTERS : 0;
-    request.options.set |= import->plans ? 0 : SHOAL_OPTION_DELETED;
+    /* With this option, a listing also goes past registers that cannot be decided. */
+    request.options.set |= import->plans && !registers ? 0 : SHOAL_OPTION_DELETED;
     positions_rewind(&sweep->saved);
     progress_begin(&progress, registers ? "registers" : "comparing", ALL_PPM, shoal_now_us());
     progress.quiet = import->tool->arguments.json || !progress.terminal;
