@@ -24,6 +24,8 @@ HELPERS = pathlib.Path(__file__).parent / 'interfaces'
 # parameter. Put a part of such a finding here, with the reason. Empty the list after a release.
 HARMLESS = [
     'export type Consistency = Word<',  # It has gained `sloppy_quorum`, and only options have this type.
+    '< extends UpdateOptions',  # These interfaces omit only its new member `keepTtl`.
+    'Client has lost or changed transact<',  # Its options have gained `ttlMs` and `keepTtl`.
 ]
 # The breaks that the changelog gives a step for. Empty this list after a release too.
 INTENDED = [
