@@ -138,7 +138,7 @@ def test_only_listings_stop_at_registers_that_full_disks_leave_undecided(cluster
         program.write_text(f'#!/bin/sh\necho {a.address}\nexec cat >/dev/null\n')
         program.chmod(0o700)
         monkeypatch.setenv('SHOALD', str(program))
-        # If a answers late, a drop sees only the old versions. Its deletes then lose, and time out.
+        # A drop that has not heard a sees only the old versions. Its deletes then lose, and time out.
         for _ in range(5):
             if not (failure := clear(language, program)):
                 break
