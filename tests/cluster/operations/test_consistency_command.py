@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from harness.admin import ask, metrics, start_with_admin, with_admin
+from harness.admin import metrics, start_with_admin
 from harness.cluster import TOOL, TOOL_S, environment, shoal, wait_until
 from harness.regions import delaying, found, routed_around
 from harness.tokens import start_with_tokens
