@@ -104,7 +104,8 @@ def check_refusals(http):
     assert scan(http, 400, missing=['status', 'other'])['reason'] == 'no_index'
     for name in 'prefix', 'after', 'before':
         for value in '', 't':
-            assert 'starts_with' in scan(http, 400, **OPEN, **{name: value})['message']
+            words = 'before is empty' if (name, value) == ('before', '') else 'starts_with'
+            assert words in scan(http, 400, **OPEN, **{name: value})['message']
 
 
 def test_indexes_are_declared_queried_and_dropped(cluster):
