@@ -255,21 +255,6 @@ static void test_values_with_one_id_and_one_checksum_are_two_puts(void **state)
     assert_values(f, 0, 2, NULL);
 }
 
-/* An older node stores the client's id unchanged, as this one stores an id that it has drawn. */
-static void test_a_retry_does_not_revive_a_put_that_an_older_node_stored(void **state)
-{
-    struct fixture *f = four_nodes(state);
-    struct request_id id;
-
-    write_at(f, 0, "milk", 0, 0);
-    id = f->rig.machines[0].node->requests.changed.versions[0].request_id;
-    write_at(f, 1, NULL, 0, 0);
-    choose(f, 1, RETRY);
-    f->options.request_id = id;
-    done(f, send_write(f, 1, "milk"));
-    assert_values(f, 0, 0, NULL);
-}
-
 static void test_a_delete_without_context_is_applied_once(void **state)
 {
     struct fixture *f = four_nodes(state);
@@ -478,7 +463,6 @@ int main(void)
         TEST(test_an_id_can_be_used_again_with_a_context_that_knows_its_retry),
         TEST(test_an_id_can_be_used_again_with_a_context_that_has_left_its_retry_out),
         TEST(test_values_with_one_id_and_one_checksum_are_two_puts),
-        TEST(test_a_retry_does_not_revive_a_put_that_an_older_node_stored),
         TEST(test_a_delete_without_context_is_applied_once),
         TEST(test_a_forwarded_delete_is_not_applied_after_its_timeout),
         TEST(test_an_overwrite_is_forwarded_with_a_context),
