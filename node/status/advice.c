@@ -134,6 +134,16 @@ static bool is_joining(const struct adviser *adviser, unsigned index)
            adviser->layout->members[index].weight == 0;
 }
 
+static const char *why_no_vote(const struct adviser *adviser, unsigned index)
+{
+    if (adviser->layout->members[index].removed)
+        return "was given up, and its copies are being restored";
+    if (is_too_old(adviser, index))
+        return "must first be upgraded";
+    return adviser->doubts.silent[index] ? "does not answer"
+                                         : "must first compare its data with the other owners";
+}
+
 static void advise_on_registers(struct adviser *adviser, const struct loop_status *sum)
 {
     const struct node *node = adviser->node;
@@ -157,10 +167,7 @@ static void advise_on_registers(struct adviser *adviser, const struct loop_statu
            adviser->doubts.silent[index] && !member->removed ? OF_ABSENCE : "",
            "registers have no majority in %llu partitions: %s%s %s",
            (unsigned long long)sum->copies.registers_stopped, member->name, region,
-           member->removed ? "was given up, and its copies are being restored"
-           : is_too_old(adviser, (unsigned)index) ? "must first be upgraded"
-           : adviser->doubts.silent[index] ? "does not answer"
-                                           : "must first compare its data with the other owners");
+           why_no_vote(adviser, (unsigned)index));
 }
 
 static void advise_on_removal(struct adviser *adviser)
@@ -681,6 +688,25 @@ static void advise_on_newcomer(struct adviser *adviser, const struct cluster_mem
     }
 }
 
+static void advise_on_condition(struct adviser *adviser, unsigned index)
+{
+    const struct layout_member *member = &adviser->layout->members[index];
+
+    advise_on_fitness(adviser, index);
+    if (stays(adviser, index) && !advise_on_opening(adviser, index) &&
+        adviser->doubts.silent[index] && !has_wrong_address(adviser, member->name) &&
+        !advise_on_udp(adviser, member) && adviser->region_up[member->region] > 0)
+        advise_on_member(adviser, index);
+    advise_on_missing_gossip(adviser, index);
+    if (flags_of(adviser, index) & MEMBER_ASIDE && !member->removed) {
+        advise(adviser, (struct subject){"aside", member->name, false}, "",
+               "%s has set an old store aside. It may hold the last copies of some keys: run it as "
+               "a cluster of its own and use `shoal export`, as manual/operate/recovery.md says. "
+               "Then move its directory aside.N out of the data_dir",
+               member->name);
+    }
+}
+
 static void advise_on_all(struct adviser *adviser, const struct loop_status *sum)
 {
     const struct layout *layout = adviser->layout;
@@ -709,26 +735,8 @@ static void advise_on_all(struct adviser *adviser, const struct loop_status *sum
             advise_on_region(adviser, i);
     }
     for (unsigned i = 0; i < layout->member_count; i++) {
-        const struct layout_member *member = &layout->members[i];
-
-        if (is_too_old(adviser, i)) {
-            continue;
-        }
-        advise_on_fitness(adviser, i);
-        if (stays(adviser, i) && !advise_on_opening(adviser, i) && adviser->doubts.silent[i] &&
-            !has_wrong_address(adviser, member->name) && !advise_on_udp(adviser, member) &&
-            adviser->region_up[member->region] > 0)
-            advise_on_member(adviser, i);
-        advise_on_missing_gossip(adviser, i);
-        if (flags_of(adviser, i) & MEMBER_ASIDE && !member->removed) {
-            advise(
-                adviser, (struct subject){"aside", member->name, false}, "",
-                "%s has set an old store aside. It may hold the last copies of some keys: run it "
-                "as "
-                "a cluster of its own and use `shoal export`, as manual/operate/recovery.md says. "
-                "Then move its directory aside.N out of the data_dir",
-                member->name);
-        }
+        if (!is_too_old(adviser, i))
+            advise_on_condition(adviser, i);
     }
 }
 
