@@ -8,7 +8,7 @@ import pytest
 
 from harness import soak_faults
 from harness.admin import ask, give_admin_port, wait_advice
-from harness.changes import command, newcomers
+from harness.changes import command, newcomers, wait_away
 from harness.cluster import SHOALD, Cluster, Node, Refused, refused, wait_until, wait_voting, wait_whole
 from harness.last_release import V0_14
 from harness.old_programs import old_shoald, switch
@@ -155,6 +155,7 @@ def test_an_old_cluster_can_be_killed_amid_a_change_and_start_as_this_release(cl
     nodes.append(e)
     wait_until('all copy', lambda: all(node.epoch()['stage'] == 'copying' for node in nodes))
     c.kill()
+    wait_away(a, 'c')
     others = [a, b, d, e]
     delete_all(a, range(50))
     put_all(a, range(300, 350))
