@@ -44,7 +44,8 @@ async function clear(address) {
   const db = connect(address);
   try {
     for (const bucket of await bucketsOf(db.list(null, { r: 'all' }))) await db.drop(bucket, { r: 'all', w: 'all' });
-    for (const bucket of await bucketsOf(Registers.toDrop(db.registers))) await db.registers.drop(bucket);
+    const registers = Registers.toDrop(/** @type {Registers} */ (db.registers));
+    for (const bucket of await bucketsOf(registers)) await db.registers.drop(bucket);
     const indexes = await db.indexes();
     for (const { bucket, fields } of indexes.slice(INDEXES_KEPT, -INDEXES_KEPT)) await db.dropIndex(bucket, fields);
   } finally {
