@@ -37,7 +37,10 @@ static void take_field(struct rows *rows, struct bytes field)
 {
     struct dialect *dialect = &rows->dialect;
     struct row *row = &rows->row;
+    const uint8_t *line_end = field.size > 0 ? memchr(field.data, '\n', field.size) : NULL;
 
+    if (line_end && memchr(line_end, '\t', field.size - (size_t)(line_end - field.data)))
+        row->tab_below = true;
     row->columns++;
     if (line_trim(field).size > 0) {
         row->empty = false;
@@ -236,9 +239,25 @@ static void split_csv(struct rows *rows, struct bytes line)
     csv_free(&csv.parser);
 }
 
+/* Counts the cells that the line seems to have if its quotes are text. A comma or the like is
+ * punctuation if a space follows it, or if it ends a line that has no other cells. */
+static unsigned long count_likely_cells(struct bytes line, char delimiter)
+{
+    unsigned long count = 1;
+
+    if (delimiter == '\t')
+        return count_plain_cells(line, delimiter);
+    for (size_t i = 0; i < line.size; i++) {
+        if (line.data[i] == (uint8_t)delimiter)
+            count += i + 1 < line.size ? line.data[i + 1] != ' ' : count > 1;
+    }
+    return count;
+}
+
 /* Whether a row of several lines looks like as many rows, between two quotes that are only text.
- * Most of its further lines must have the cells of a whole row. A single one proves little, as in
- * an address with a comma, so then the first line must be whole too. */
+ * Such quotes make valid CSV too, so only the lines between them can tell. Prose has no tabs, so in
+ * TSV one is enough. Otherwise most further lines must have the cells of a whole row. A single one
+ * proves little, so then the first line must be whole too. */
 static bool swallows_rows(const struct rows *rows)
 {
     const char delimiter = rows->dialect.delimiter;
@@ -248,12 +267,14 @@ static bool swallows_rows(const struct rows *rows)
 
     if (rest.size == 0)
         return false;
-    first = count_plain_cells(line, delimiter);
+    if (delimiter == '\t' && rows->row.tab_below)
+        return true;
+    first = count_likely_cells(line, delimiter);
     if (!width)
         width = first > 1 && !rows->in_header ? first : rows->row.columns;
     while (rest.size > 0) {
         const struct bytes next = text_file_next_line(&rest);
-        const unsigned long cells = count_plain_cells(next, delimiter);
+        const unsigned long cells = count_likely_cells(next, delimiter);
 
         if (line_trim(next).size == 0)
             continue;
@@ -271,8 +292,9 @@ static bool check_quotes(struct rows *rows)
         return true;
     (void)snprintf(why, sizeof(why),
                    "quotes join the rows from here to line %" PRIu64
-                   " into one%s; if they are meant to, add --multiline",
-                   rows->lines.number, explain_quote(&rows->dialect, "").text);
+                   " into one; add --multiline if a field spans these lines. %s",
+                   rows->lines.number,
+                   explain_quote(&rows->dialect, "Otherwise a quote is misplaced").text);
     fail(rows, why);
     return false;
 }

@@ -19,6 +19,7 @@ struct row {
     unsigned long used;     /* the same, without the empty ones at the end */
     struct row_shape shape; /* is filled only for the rows at the top of the file */
     bool empty;
+    bool tab_below; /* a field has a line break, and a tab behind that */
     /* The first column that begins with a quote which was read as text, or 0. */
     unsigned long opens_quote;
     bool quoted; /* it seems to have a quoted field, which an assumed format reads as text */

@@ -89,7 +89,7 @@ def test_stray_quotes_that_swallow_rows_stop_the_load(cluster):
     for table, line in (('id,text\na,"Best\nb,late\n\nc,12"\nd,fine\n', 2), ('id,text\na,"Best\nb,12"\n', 2),
                         ('id,m,n\na,"x,1\nb,y,2"\n', 2), ('id,m,n\na,x,"1\nb,y",2\n', 2),
                         ('id,m,n\na,"x\nb,y,2\nc,z\nd,y",2\n', 2), ('id,m,\na,"x,\nb,y",\n', 2),
-                        ('id,"text\na,late\nb,12"\n', 1)):
+                        ('id,m,n\na,"x,\nb,y,\nc,z,\nd,y",2\n', 2), ('id,"text\na,late\nb,12"\n', 1)):
         keys = sorted(re.findall(r'^(\w),', table, re.M))
         for name, delimiter in ('a.csv', ','), ('a.tsv', '\t'):
             for flags in '--header', '--as-json':
@@ -98,11 +98,21 @@ def test_stray_quotes_that_swallow_rows_stop_the_load(cluster):
             load(name, table.replace(',', delimiter), '--as-json', *advised_flags(done)[0])
             assert load.keys() == keys, table
     assert 'line 1: quotes join' in load('a.csv', 'a,x,"1\nb,y",2\n', code=2).stderr
+    for name, table in (('a.csv', 'id,text\na,"Best\nb,late, and cold\nc,fine, really\nd,12"\n'),
+                        ('a.tsv', 'id\ttext\tnote\na\t"Best\nb\tlate\nc\tfine\nd\t12"\n'),
+                        ('a.tsv', 'id\ttext\tnote\na\t"Best\nb\t12"\tn\n')):
+        said = load(name, table, '--as-json', code=2).stderr
+        assert re.search('line 2: quotes join.*--multiline.*--format', said), said
 
 
 def test_a_field_may_span_lines_and_needs_a_flag_only_if_they_look_like_rows(cluster):
     load = Loader(cluster)
-    for header, row, flags in (('id,to', 'a,"Main St\nSalem, OR"', '--multiline'),
+    for header, row, flags in (('id,to', 'a,"Main St\nSalem,OR"', '--multiline'),
+                               ('id,to', 'a,"1 Main St\nSalem, OR 97301"', ''),
+                               ('id;to', 'a;"Good.\nFast; cheap."', ''),
+                               ('id,doc', 'a,"[\n 1,\n 2,\n 3,\n 4,\n 5\n]"', ''),
+                               ('id,"price\n(EUR, net)"', 'a,5', ''),
+                               ('id\tto\tn', 'a\t"Main\tSt\nSalem"\t1', ''),
                                ('id,to', 'a,"Ann\nMain St\nSalem, OR"', ''),
                                ('id,to,n', 'a,"Main St\nSalem, OR",1', ''),
                                ('id,"price\n(EUR)",n', 'a,"x\ny",1', '')):
