@@ -56,16 +56,31 @@ static void take_field(struct rows *rows, struct bytes field)
         cells_add(&row->cells, field);
 }
 
+/* A quote behind a backslash is not counted, because some programs escape it so. */
+static bool leaves_quote_open(struct bytes cell)
+{
+    bool open = false;
+
+    for (size_t i = 0; i < cell.size; i++)
+        open ^= cell.data[i] == '"' && (i == 0 || cell.data[i - 1] != '\\');
+    return open;
+}
+
 /* Drops the spaces around a cell, as the CSV parser does where there are no quotes. */
 static void take_plain_field(struct rows *rows, struct bytes field)
 {
+    struct row *row = &rows->row;
+
     while (field.size > 0 && isblank(field.data[field.size - 1]))
         field.size--;
     while (field.size > 0 && isblank(field.data[0]))
         field = bytes_of(field.data + 1, field.size - 1);
     take_field(rows, field);
-    if (!rows->row.opens_quote && field.size > 0 && field.data[0] == '"')
-        rows->row.opens_quote = rows->row.columns;
+    if (field.size == 0 || field.data[0] != '"')
+        return;
+    row->opens_quote = true;
+    row->hides_key |= row->columns == rows->dialect.column ||
+                      (row->columns < rows->dialect.column && leaves_quote_open(field));
 }
 
 static void split_plain(struct rows *rows, struct bytes line)
@@ -174,29 +189,8 @@ static struct quote_problem explain_quote(const struct dialect *dialect, const c
     return problem;
 }
 
-/* A misplaced quote, as in `nail,5" long`, comes from a program that does not quote its fields. So
- * it is treated as ordinary text. */
-static void take_unquoted(struct rows *rows, struct bytes line)
-{
-    struct row *row = &rows->row;
-    const unsigned long key = rows->dialect.column;
-    bool hidden;
-
-    row->empty = false;
-    if (row->columns == 0) {
-        split_plain(rows, line);
-        hidden = key > 1 && row->opens_quote && row->opens_quote <= key;
-    } else {
-        hidden = row->columns < key;
-        row->used = row->columns = count_plain_cells(line, rows->dialect.delimiter);
-    }
-    if (hidden)
-        set_problem(row, explain_quote(&rows->dialect, "a misplaced quote hides the key").text);
-}
-
-/* The same for --as-json, which needs all cells. If one of them begins with a quote, the program
- * does quote its fields, and the row has no clear meaning. */
-static void take_unquoted_cells(struct rows *rows, struct bytes line)
+/* Forgets the cells that the CSV parser has found, and reads the line's quotes as text. */
+static void split_again(struct rows *rows, struct bytes line)
 {
     struct row *row = &rows->row;
 
@@ -205,8 +199,31 @@ static void take_unquoted_cells(struct rows *rows, struct bytes line)
     buffer_clear(&row->key);
     cells_clear(&row->cells);
     split_plain(rows, line);
-    if (row->opens_quote)
-        set_problem(row, explain_quote(&rows->dialect, "a quote is misplaced").text);
+}
+
+/* A misplaced quote, as in `nail,5" long`, comes from a program that does not quote its fields. So
+ * it is treated as ordinary text. */
+static void take_unquoted(struct rows *rows, struct bytes line)
+{
+    struct row *row = &rows->row;
+    const unsigned long key = rows->dialect.column;
+
+    row->empty = false;
+    if (row->columns == 0 || row->columns < key)
+        split_again(rows, line);
+    else
+        row->used = row->columns = count_plain_cells(line, rows->dialect.delimiter);
+    if (key > 1 && row->hides_key)
+        set_problem(row, explain_quote(&rows->dialect, "a misplaced quote hides the key").text);
+}
+
+/* The same for --as-json, which needs all cells. If one of them begins with a quote, the program
+ * does quote its fields, and the row has no clear meaning. */
+static void take_unquoted_cells(struct rows *rows, struct bytes line)
+{
+    split_again(rows, line);
+    if (rows->row.opens_quote)
+        set_problem(&rows->row, explain_quote(&rows->dialect, "a quote is misplaced").text);
 }
 
 static bool read_more_lines(struct csv_row *csv)

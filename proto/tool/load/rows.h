@@ -20,8 +20,8 @@ struct row {
     struct row_shape shape; /* is filled only for the rows at the top of the file */
     bool empty;
     bool tab_below; /* a field has a line break, and a tab behind that */
-    /* The first column that begins with a quote which was read as text, or 0. */
-    unsigned long opens_quote;
+    bool opens_quote; /* a cell begins with a quote which was read as text */
+    bool hides_key;   /* that cell is the key, or lies before it and leaves the quote open */
     bool quoted; /* it seems to have a quoted field, which an assumed format reads as text */
     char problem[DIALECT_ERROR_SIZE]; /* why the row cannot be stored, or "" */
 };

@@ -180,7 +180,13 @@ def test_a_key_is_the_same_whatever_else_its_row_contains(tables):
     for flags in '', '--as-json', '--format lines --delimiter ,':
         tables.load('size,id,n\n5 cm, a ,1\n5" long, b ,1\n5 cm, c ,1"\n', f'--key id {flags}')
         assert sorted(tables.values()) == ['a', 'b', 'c'], flags
-    for row in '5" long,x,"a"', '5" long,"x,y",a':
+
+
+def test_a_stray_quote_hides_the_key_only_if_it_may_enclose_it(tables):
+    rows = {'a': '"Weird Al" Yankovic\tx\ta', 'b': 'x\t"Big" Joe\tb', 'c': '"x"\t5" long\tc'}
+    tables.load('name\tn\tid\n' + '\n'.join(rows.values()), '--key id', name='a.tsv')
+    assert tables.values() == rows
+    for row in '5" long,x,"a"', '5" long,"x,y",a', '"x,y",5" long,a', r'x,"say \"a,b\"",a':
         assert 'a misplaced quote hides the key' in tables.load(f'size,n,id\n{row}\n', '--key id', code=2)
 
 
