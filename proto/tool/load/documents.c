@@ -316,33 +316,13 @@ static enum document_result append_number(struct documents *documents, struct co
 
 /* --- rows --- */
 
-/* Some programs leave out the empty cells at the end of a row, and others add some. But a single
- * cell is more likely a note below the table, and with too many, nobody can tell which belongs to
- * which column. */
+/* Some programs leave out the empty cells at the end of a row, and others add some to every row.
+ * But a single cell is more likely a note below the table. And a row that is wider than the others
+ * may have an unquoted delimiter, so nobody can tell which cell belongs to which column. */
 static bool fits_header(const struct documents *documents, const struct cells *cells)
 {
-    return cells->count >= MIN(documents->named, (size_t)2) && cells->used <= documents->count;
-}
-
-/* An unquoted delimiter also gives a row an empty surplus cell, if its last column is empty. So a
- * row may not be wider than one which shows that this column can be empty. */
-static bool check_surplus(struct documents *documents, const struct cells *cells, uint64_t line)
-{
-    const struct row_width width = {cells->count, line};
-    struct row_width *surplus = &documents->surplus, *empty_end = &documents->empty_end;
-
-    if (width.cells > MAX(documents->count, surplus->cells))
-        *surplus = width;
-    if (cells->used < documents->named && width.cells >= documents->named &&
-        (!empty_end->cells || width.cells < empty_end->cells))
-        *empty_end = width;
-    if (!empty_end->cells || surplus->cells <= empty_end->cells)
-        return true;
-    return refuse(documents,
-                  "line %" PRIu64 " has %zu cells and line %" PRIu64 " has %zu, and both end with "
-                  "an empty one, so an unquoted delimiter may have shifted the former's cells; "
-                  "quote that cell, or give both rows the same number of cells",
-                  surplus->line, surplus->cells, empty_end->line, empty_end->cells);
+    return cells->count >= MIN(documents->named, (size_t)2) && cells->used <= documents->count &&
+           cells->count <= MAX(documents->count, documents->agreed);
 }
 
 void documents_preview(struct documents *documents, const struct cells *cells, uint64_t line)
@@ -404,8 +384,6 @@ enum document_result documents_convert(struct documents *documents, const struct
                          : "name each column, and quote cells that contain the delimiter");
         return DOCUMENT_FAULTY_ROW;
     }
-    if (!check_surplus(documents, cells, line))
-        return DOCUMENT_FAULTY_FILE;
     for (size_t i = 0; result == DOCUMENT_MADE && i < documents->count; i++) {
         struct column *column = &documents->columns[i];
         const struct bytes cell = take_cell(&reader);

@@ -24,11 +24,6 @@ struct marks {
         doubtful_line[MARK_COUNT]; /* the first in which it was read although it might be one */
 };
 
-struct row_width {
-    size_t cells; /* is 0 if there is no such row */
-    uint64_t line;
-};
-
 struct column;
 
 /* It begins as all zeroes. */
@@ -38,8 +33,8 @@ struct documents {
     size_t named;       /* the same, without the empty ones at its end */
     bool commas_divide; /* the table's delimiter is the comma. The caller sets it. */
     struct marks marks; /* of all columns of numbers together */
-    /* The widest row with surplus cells, and the narrowest one with an empty last column. */
-    struct row_width surplus, empty_end;
+    /* Rows may have this many cells, if those beyond the header are empty. The caller sets it. */
+    size_t agreed;
     char why[DIALECT_ERROR_SIZE - sizeof("line 18446744073709551615: ")]; /* after a failure */
 };
 

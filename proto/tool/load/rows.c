@@ -448,6 +448,13 @@ static struct rows look_ahead(struct rows *rows)
     return ahead;
 }
 
+/* Reads the next row of that copy. The sample's last row is left out if it may be cut short. */
+static bool read_ahead(const struct rows *rows, struct rows *ahead)
+{
+    return ahead->lines.text.size > 0 && read_row(ahead) &&
+           (rows->lines.ended || lines_ready(&ahead->lines));
+}
+
 static void find_titles(struct rows *rows)
 {
     struct rows ahead = look_ahead(rows);
@@ -483,15 +490,42 @@ static bool read_header(struct rows *rows)
     return true;
 }
 
+/* Compares the first rows with the header, for a load that relies on its names. Returns false if
+ * those may belong to other columns. Notes with a single cell, faulty rows and repeated headers
+ * prove nothing. */
+static bool check_width(struct rows *rows)
+{
+    const unsigned long wider = rows->row.columns + 1;
+    struct rows ahead = look_ahead(rows);
+    const struct row *row = &ahead.row;
+    unsigned long narrowest = 0;
+    bool has_unnamed = false;
+
+    ahead.width = rows->width;
+    while (read_ahead(rows, &ahead)) {
+        if (row->columns == 1 || row->problem[0] || (!rows->multiline && swallows_rows(&ahead)) ||
+            bytes_equal(buffer_bytes(&row->text), buffer_bytes(&rows->header)))
+            continue;
+        narrowest = narrowest ? MIN(narrowest, row->columns) : row->columns;
+        has_unnamed |= row->columns == wider && row->used == wider;
+    }
+    rows_fini(&ahead);
+    rows->documents.agreed = narrowest;
+    if (narrowest != wider || !has_unnamed)
+        return true;
+    fail(rows, "the rows have one cell more than this header; if their first column has no name, "
+               "as with R's write.table, begin the header with a delimiter. Otherwise name the "
+               "last column, or quote cells that contain the delimiter");
+    return false;
+}
+
 /* --- rows as JSON objects --- */
 
 static void preview_numbers(struct rows *rows)
 {
     struct rows ahead = look_ahead(rows);
 
-    /* The sample's last row may be cut short, and 1,234 would then look like 1,23. */
-    while (ahead.lines.text.size > 0 && read_row(&ahead) &&
-           (rows->lines.ended || lines_ready(&ahead.lines)))
+    while (read_ahead(rows, &ahead))
         documents_preview(&rows->documents, &ahead.row.cells, ahead.row.line);
     rows_fini(&ahead);
 }
@@ -507,7 +541,6 @@ static void begin_documents(struct rows *rows, const struct arguments *arguments
 {
     const struct row *header = &rows->row;
 
-    rows->in_header = false;
     rows->documents.commas_divide = rows->dialect.delimiter == ',';
     if (header->problem[0]) {
         fail(rows, header->problem);
@@ -516,7 +549,7 @@ static void begin_documents(struct rows *rows, const struct arguments *arguments
                    "the names of the columns; add one, or give --header if this is it");
     } else if (!documents_begin(&rows->documents, &header->cells, arguments)) {
         fail(rows, rows->documents.why);
-    } else if (arguments->number_count > 0) {
+    } else if (check_width(rows) && arguments->number_count > 0) {
         preview_numbers(rows);
     }
 }
@@ -558,9 +591,12 @@ void rows_init(struct rows *rows, FILE *file, const struct arguments *arguments)
         find_titles(rows);
     if (!rows->dialect.header || !read_header(rows))
         return;
+    rows->in_header = false;
     if (rows->dialect.column) {
         if (rows->dialect.as_json)
             begin_documents(rows, arguments);
+        else if (rows->dialect.key_name)
+            (void)check_width(rows);
         return;
     }
     (void)snprintf(rows->error, sizeof(rows->error),

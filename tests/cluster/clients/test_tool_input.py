@@ -378,9 +378,10 @@ def test_the_name_of_the_key_decides_the_delimiter_of_a_short_table(cluster):
         assert 'name the format' in load('a', content, '--key', key, code=2).stderr
     load('a.csv', 'id,tags\n1,a;id\n2,b\n', '--key', 'id')
     assert load.get('1') == ['1,a;id']
-    for content in 'id,n\na,1\nb,2\nx;id\ny,3\n', 'id\na,1\nb,2\nx;id\ny,3\n':
-        load('a.csv', content, '--key', 'id', code=None)
-        assert load.keys() == ['a', 'b', 'x;id', 'y'], content
+    load('a.csv', 'id,n\na,1\nb,2\nx;id\ny,3\n', '--key', 'id')
+    assert load.keys() == ['a', 'b', 'x;id', 'y']
+    said = load('a.csv', 'id\na,1\nb,2\nx;id\ny,3\n', '--key', 'id', code=2).stderr
+    assert 'line 1: the rows have one cell more than this header' in said, said
 
 
 def test_a_list_in_a_field_is_not_taken_for_the_header(cluster):

@@ -152,6 +152,7 @@ def test_a_row_whose_cells_are_unclear_is_skipped(tables):
                        (r'b,1,"say \"hi\""', 'a quote is misplaced'), ('b,5",",x"', 'a quote is misplaced')]:
         said = tables.load(f'id,n,note\na,1,\n{row}\n', '--as-json', code=2)
         assert 'line 3 is skipped' in said and cause in said and list(tables.values()) == ['a'], said
+    assert 'line 3 is skipped' in tables.load('id,n\na,1,,\nb,1,5,x\n', '--as-json', code=2)
 
 
 def test_a_first_column_without_a_name_is_kept_under_the_empty_name(tables):
@@ -163,17 +164,30 @@ def test_a_first_column_without_a_name_is_kept_under_the_empty_name(tables):
     assert tables.values() == {'Fiat': '{"":"Fiat","mpg":32.4}'}
 
 
-def test_surplus_delimiters_are_ignored_unless_they_may_come_from_shifted_cells(tables):
-    for rows, note in [('a;1,5;x;\nb;2;y;\n', '"y"'), ('a;1,5;x;; \nb;2;y\n', '"y"'),
+def test_surplus_delimiters_are_ignored_only_if_the_rows_agree_on_them(tables):
+    for rows, note in [('a;1,5;x;\nb;2;y;\n', '"y"'), ('a;1,5;x;; \nid;n;note\nb;2;y;;\n', '"y"'),
                        ('a;1,5;x;\nb;2;;\n', 'null')]:
         tables.load(f'id;n;note\n{rows}', '--as-json --number n')
         assert tables.values() == {'a': '{"id":"a","n":1.5,"note":"x"}',
                                    'b': f'{{"id":"b","n":2,"note":{note}}}'}
-    for rows, cause in [('a,1,\nb,1,5,\n', 'line 3 has 4 cells and line 2 has 3'),
-                        ('b,1,5,\na,1,\n', 'line 2 has 4 cells and line 3 has 3'),
-                        ('a,1,,\nb,1,5,,\n', 'line 3 has 5 cells and line 2 has 4')]:
-        assert cause in tables.load(f'id,n,note\n{rows}', '--as-json', code=2)
-        assert not tables.values()
+    for rows, line in [('a,1,x\nb,1,200,\n', 3), ('b,1,200,\na,1,x\n', 2), ('a,1,\nb,2,x,\n', 3),
+                       ('a,1\nb,Smith, John,\n', 3), ('b,1,5,,\na,1,x,\n', 2),
+                       ('a,1,x\n' * 30000 + 'b,1,200,\n', 30002)]:
+        said = tables.load(f'id,n,note\n{rows}', '--as-json --keep-last', code=2)
+        assert f'line {line} is skipped: the header has 3' in said and list(tables.values()) == ['a'], said
+
+
+def test_a_header_that_lacks_its_first_cell_is_refused(tables):
+    table = '"sku"\t"n"\n"1"\t"A"\t5\n"2"\t"B"\t\n'
+    for flags in '--key sku', '--key sku --as-json':
+        said = tables.load(table, flags, name='a.tsv', code=2)
+        assert 'line 1: the rows have one cell more' in said and not tables.values(), said
+        tables.load(f'\t{table}', flags, name='a.tsv')
+        assert sorted(tables.values()) == ['A', 'B']
+    for content, flags in ((table, '--header --key 2'), ('sku\tn\nA\t1\t\nB\t2\t\n', '--key sku'),
+                           ('sku\tn\nA\t1\tx\nB\t2\n', '--key sku')):
+        tables.load(content, flags, name='a.tsv')
+        assert sorted(tables.values()) == ['A', 'B']
 
 
 def test_a_key_is_the_same_whatever_else_its_row_contains(tables):
