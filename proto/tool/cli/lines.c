@@ -58,6 +58,7 @@ bool line_is_fence(struct bytes line)
 /* Acts on the first bytes of the file. */
 static void read_signature(struct lines *lines)
 {
+    enum { UTF_8_MARK };
     static const char archive[] =
         "the file is a workbook or an archive; unpack it, or save it as CSV";
     static const struct {
@@ -65,7 +66,7 @@ static void read_signature(struct lines *lines)
         size_t size;
         const char *encoding, *error;
     } signatures[] = {
-        {"\xef\xbb\xbf", 3, "UTF-8", NULL},
+        [UTF_8_MARK] = {"\xef\xbb\xbf", 3, "UTF-8", NULL},
         {"\xff\xfe\0\0", 4, "UTF-32LE", NULL},
         {"\0\0\xfe\xff", 4, "UTF-32BE", NULL},
         {"\xff\xfe", 2, "UTF-16LE", NULL},
@@ -78,7 +79,9 @@ static void read_signature(struct lines *lines)
     for (unsigned i = 0; i < ARRAY_SIZE(signatures); i++) {
         if (lines->raw.size >= signatures[i].size &&
             memcmp(lines->raw.data, signatures[i].bytes, signatures[i].size) == 0) {
-            lines->encoding = signatures[i].encoding;
+            lines->marked = true;
+            if (lines->encoding || i != UTF_8_MARK)
+                lines->encoding = signatures[i].encoding;
             lines->error = signatures[i].error;
             return;
         }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The lines of a text file as editors and spreadsheets save it. The file is converted to UTF-8 from
- * the encoding that its byte order mark or the caller names; without either, its bytes pass
- * unchanged. Byte order marks are dropped. Lines end in LF or CRLF, or in CR if the file has no LF.
- */
+ * the encoding that its byte order mark or the caller names. If the caller names none, its bytes
+ * pass unchanged, unless the mark is that of UTF-16 or UTF-32. Byte order marks are dropped. Lines
+ * end in LF or CRLF, or in CR if the file has no LF. */
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -17,7 +17,7 @@ enum { LINE_SIZE_MAX = 9 << 20, LONG_LINE_SIZE_MAX = 100 << 20 };
 struct lines {
     FILE *file;
     bool long_lines; /* Allows lines of up to LONG_LINE_SIZE_MAX bytes instead of LINE_SIZE_MAX. */
-    const char *encoding; /* a name for iconv, or NULL. A byte order mark replaces it. */
+    const char *encoding; /* a name for iconv, which a byte order mark replaces, or NULL */
     iconv_t converter;    /* NULL if the bytes pass unchanged */
     uint64_t read;        /* counts the bytes that were read from the file */
     struct buffer raw;    /* bytes that were read, but not yet converted */
@@ -28,6 +28,7 @@ struct lines {
     uint64_t consumed;
     char line_end;
     bool ended;
+    bool marked;       /* the file's first bytes say what it is, as a byte order mark does */
     bool unended;      /* the last line returned had no line end */
     bool undecodable;  /* the error is that the file does not have its encoding */
     const char *error; /* why reading stopped early */

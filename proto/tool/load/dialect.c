@@ -315,6 +315,12 @@ static bool is_from_redis(struct bytes sample, bool binary)
            (binary && (begins_with(sample, "REDIS0") || begins_with(sample, "VALKEY0")));
 }
 
+/* Other encodings, such as WINDOWS-1252, would convert UTF-16 without a fault, but to nonsense. */
+static bool allows_nul(const char *encoding)
+{
+    return encoding && (strcasecmp(encoding, "UTF-8") == 0 || strcasecmp(encoding, "bytes") == 0);
+}
+
 /* Returns why the file cannot be loaded as text, or NULL. UTF-16 without a byte order mark can pass
  * for UTF-8, but for its NUL bytes. */
 static const char *check_text(const struct arguments *arguments, struct lines *lines)
@@ -323,15 +329,18 @@ static const char *check_text(const struct arguments *arguments, struct lines *l
     const bool has_nul = contains(sample, '\0');
 
     if (!arguments->format && is_from_redis(sample, has_nul || lines->undecodable)) {
-        lines->undecodable = false; /* No encoding would help. */
         lines->error =
             "this file is from Redis; the manual's use/moving-in.md says how to bring its keys";
-        return lines->error;
+    } else if (has_nul && !allows_nul(arguments->encoding) &&
+               (!lines->error || lines->undecodable)) {
+        lines->error = "the file has NUL bytes, so it is not plain text; name its encoding, as in "
+                       "--encoding UTF-16LE or UTF-16BE, or give --encoding UTF-8 or bytes if its "
+                       "rows really contain them";
+    } else {
+        return NULL;
     }
-    return has_nul && !arguments->encoding
-               ? "the file has NUL bytes, so it is not plain text; name its encoding, as in "
-                 "--encoding UTF-16LE, or give --encoding UTF-8 if its rows really contain them"
-               : NULL;
+    lines->undecodable = false; /* This cause explains an invalid byte too. */
+    return lines->error;
 }
 
 /* Returns the delimiter that divides most rows. Returns 0 if none does, or if most rows have ';'.

@@ -15,7 +15,7 @@
 enum { HEADER_SIZE_MAX = 256 << 10 };
 enum { ADVISED_MAX = 8 };
 
-#define NOT_UNICODE "--as-json needs text, but this is not UTF-8; name the file's --encoding"
+#define NOT_UNICODE "--as-json needs text, but this is not UTF-8; leave out --encoding bytes"
 
 struct column {
     char *name;     /* NULL if the header's cell is empty */

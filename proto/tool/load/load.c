@@ -341,12 +341,22 @@ static void print_warning(const struct warning *warning, const char *text)
                       warning->count, warning->first_line);
 }
 
+/* A byte order mark overrules any encoding that the user might name. */
+static const char *advise_encoding(const struct rows *rows)
+{
+    if (!rows->lines.marked)
+        return "; if it has another encoding, name that, as in --encoding WINDOWS-1252";
+    if (strcmp(rows->lines.encoding, "UTF-8") == 0 && !rows->dialect.as_json)
+        return "; correct that line, or store the rows unconverted with --encoding bytes";
+    return "; its byte order mark names that encoding, so correct the file";
+}
+
 static void print_file_error(const struct tool *tool, const struct rows *rows)
 {
     const char *advice = "";
 
     if (rows->lines.undecodable)
-        advice = "; if it has another encoding, name that, as in --encoding WINDOWS-1252";
+        advice = advise_encoding(rows);
     else if (rows->lines.text.size > LINE_SIZE_MAX)
         advice = "; " VALUE_LIMIT_TEXT;
     tool_complain("%s: %s%s", tool->arguments.positional[1], rows_error(rows), advice);

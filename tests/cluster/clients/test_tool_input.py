@@ -187,6 +187,28 @@ def test_a_file_that_is_not_utf_8_needs_its_encoding(cluster):
     assert load.node.call('get', str(load.bucket), 'k')['values'] == [b'k;\xf6\0']
 
 
+def test_utf_16_without_a_mark_passes_for_no_other_encoding(cluster):
+    load = Loader(cluster)
+    for encoding in 'UTF-16LE', 'UTF-16BE':
+        content = '1,Köln\n2,Oslo\n'.encode(encoding)
+        for flags in '', '--encoding WINDOWS-1252':
+            said = load('a.csv', content, *flags.split(), code=2).stderr
+            assert encoding in said and '1252' not in said and not load.keys(), said
+        load('a.csv', content, '--encoding', encoding)
+        assert load.get('1') == ['1,Köln']
+
+
+def test_an_invalid_byte_behind_a_byte_order_mark_gets_advice_that_works(cluster):
+    load = Loader(cluster)
+    content = b'\xef\xbb\xbfid,town\n1,K\xf6ln\n'
+    for flags in '', '--encoding WINDOWS-1252':
+        assert 'with --encoding bytes' in load('a.csv', content, *flags.split(), code=2).stderr
+    load('a.csv', content, '--key', 'id', '--encoding', 'bytes')
+    assert load.node.call('get', str(load.bucket), '1')['values'] == [b'1,K\xf6ln']
+    assert '--encoding' not in load('a.csv', content, '--as-json', code=2).stderr
+    assert '--encoding' not in load('a.csv', 'a,1\nb,2'.encode('utf-16')[:-1], code=2).stderr
+
+
 def test_the_key_is_found_and_reported_in_every_format(cluster):
     load = Loader(cluster)
     for name, head, row, flags, key, report in (
