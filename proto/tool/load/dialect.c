@@ -48,7 +48,8 @@ static struct dialect dialect_of_name(const struct arguments *arguments)
     if (!dot || !find_format(dot + 1, &format) || format == FORMAT_KEYS ||
         (format == FORMAT_JSONL && arguments->delimiter))
         return (struct dialect){.format = FORMAT_LINES, .assumed = !arguments->format};
-    return (struct dialect){.format = format};
+    return (struct dialect){.format = format,
+                            .named_lines = format == FORMAT_JSONL && strcasecmp(dot, ".json") != 0};
 }
 
 /* Returns what is wrong with the flags, or NULL. */

@@ -24,8 +24,9 @@ struct dialect {
     const char *key_name; /* a column of the header, or a member of JSON objects */
     bool assumed;         /* the format is `lines` only because nothing has called for another */
     bool header;
-    bool as_json; /* the rows are those of a table, and are stored as JSON objects */
-    bool spread;  /* JSON objects are in an array, or span lines */
+    bool as_json;     /* the rows are those of a table, and are stored as JSON objects */
+    bool spread;      /* JSON objects are in an array, or span lines */
+    bool named_lines; /* the file's name says that it has JSON Lines, not one JSON document */
 };
 
 /* Decides the dialect. It only peeks at `lines`, except that it consumes Excel's first line

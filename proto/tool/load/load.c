@@ -372,14 +372,14 @@ static void print_wrapped_rows(const struct load *load)
     if (too_long) {
         tool_complain("if the file is one object around an array, load the array's elements:");
     } else if (rows->objects == 1 && rows->inner_count > 0 &&
-               (rows_error(rows) || load->skipped > 0)) {
-        tool_complain("to give a key to each of the %zu rows within the object:",
+               (rows->member || rows_error(rows) || load->skipped > 0)) {
+        tool_complain("the file has only one object; to give a key to each of the %zu rows in it:",
                       rows->inner_count);
     } else {
         return;
     }
-    (void)fprintf(stderr, "jq -c '%s[]' FILE | shoal load BUCKET - --key MEMBER\n",
-                  too_long ? ".ARRAY" : rows->inner_path);
+    (void)fprintf(stderr, "jq -c '%s%s[]' FILE | shoal load BUCKET - --key MEMBER\n",
+                  rows->in_array ? ".[]" : "", too_long ? ".ARRAY" : rows->inner_path);
 }
 
 /* Whether rows may have replaced each other, although no flag has asked for that. A set of keys

@@ -354,6 +354,13 @@ static void take_member(struct row *row, json_t *object, const char *name)
     }
 }
 
+static void examine_first_object(struct rows *rows, json_t *object)
+{
+    rows->in_array = rows->values.in_array;
+    rows->inner_count = json_key_find_rows(object, rows->inner_path);
+    rows->may_wrap = rows->inner_count > 0 || json_key_may_be_wrapper(object);
+}
+
 static void split_json(struct rows *rows, struct bytes text)
 {
     struct row *row = &rows->row;
@@ -365,8 +372,8 @@ static void split_json(struct rows *rows, struct bytes text)
         fail(rows, "this file is an export; use 'shoal import'");
     } else if (json_is_object(object)) {
         rows->object_line = row->line;
-        if (rows->objects++ == 0 && !rows->values.in_array)
-            rows->inner_count = json_key_find_rows(object, rows->inner_path);
+        if (rows->objects++ == 0)
+            examine_first_object(rows, object);
         if (!rows->dialect.key_name)
             rows->dialect.key_name = rows->member = mem_string(json_key_default_name(object));
         take_member(row, object, rows->dialect.key_name);
@@ -376,13 +383,17 @@ static void split_json(struct rows *rows, struct bytes text)
     }
 }
 
-/* Call it at the end of the file. A --key that finds its member says that the object is a row. */
+/* Call it at the end of the file. A lone object is a row if --key finds its member, or if it is an
+ * element of an array or a line of JSON Lines. */
 static void check_wrapped_rows(struct rows *rows)
 {
-    if (!rows_error(rows) && rows->objects == 1 && rows->inner_count > 0 && rows->member) {
+    const bool is_row =
+        !rows->member || rows->in_array || (rows->dialect.named_lines && !rows->dialect.spread);
+
+    if (!rows_error(rows) && rows->objects == 1 && rows->may_wrap && !is_row) {
         rows->row.line = rows->object_line;
-        fail(rows, "the file is one object that seems to contain the rows; if it is itself a row, "
-                   "name the member with its key in --key");
+        fail(rows, "the file is one object that may contain the rows; pick those out with jq, or "
+                   "if it is itself a row, name the member with its key in --key");
     }
 }
 

@@ -19,10 +19,10 @@ struct row {
     unsigned long used;     /* the same, without the empty ones at the end */
     struct row_shape shape; /* is filled only for the rows at the top of the file */
     bool empty;
-    bool tab_below; /* a field has a line break, and a tab behind that */
+    bool tab_below;   /* a field has a line break, and a tab behind that */
     bool opens_quote; /* a cell begins with a quote which was read as text */
     bool hides_key;   /* that cell is the key, or lies before it and leaves the quote open */
-    bool quoted; /* it seems to have a quoted field, which an assumed format reads as text */
+    bool quoted;      /* it seems to have a quoted field, which an assumed format reads as text */
     char problem[DIALECT_ERROR_SIZE]; /* why the row cannot be stored, or "" */
 };
 
@@ -48,6 +48,8 @@ struct rows {
     char *member;
     uint64_t objects;     /* JSON objects read so far */
     uint64_t object_line; /* where the last of them began */
+    bool in_array;        /* the first of them is an element of an array */
+    bool may_wrap;        /* the first of them may be no row, but an object around the rows */
     /* The number of rows that the first JSON object seems to contain. */
     size_t inner_count;
     char inner_path[JSON_KEY_PATH_SIZE]; /* the path of those rows, in the syntax of jq */

@@ -141,14 +141,27 @@ def test_one_object_around_an_array_names_the_remedy(cluster):
                        (json.dumps({'id': 1, 'a': {'b': {'c': rows[:1]}}}), '.a.b.c'),
                        (json.dumps({'count': 2, 'data': [['a', 1], ['b', 2]]}), '.data'),
                        (json.dumps({'count': 2, 'users': dict(zip('ab', rows))}), '.users'),
+                       (json.dumps({'id': 1, 'rows': [None, *rows]}), '.rows'),
                        (json.dumps({'rows': rows * 400000}), '.ARRAY')):
         assert f"jq -c '{path}[]' FILE | shoal load" in load('a.json', text, code=2).stderr
         assert not load.keys(), text
     assert 'line 2: the file is one object' in load('a.json', f'\n{json.dumps(geo)}\n\n', code=2).stderr
     assert 'jq' in load('a.json', json.dumps(geo), '--key', 'id', code=2).stderr
-    for content, flags in ((geo, ['--key', 'type']), ([geo], []), ({**geo, 'features': ['x']}, [])):
-        assert 'jq' not in load('a.json', json.dumps(content), *flags).stderr
+    assert 'jq' not in load('a.json', json.dumps(geo), '--key', 'type').stderr
+    assert load.keys() == ['FeatureCollection']
+    for name, content, path in ('a.json', [geo], '.[].features'), ('a.jsonl', geo, '.features'):
+        assert f"jq -c '{path}[]' FILE" in load(name, json.dumps(content)).stderr
         assert load.keys() == ['FeatureCollection']
+    load('a.jsonl', json.dumps(geo, indent=1), code=2)
+    for content in ({'v': '1', 'a': {'n': 1}, 'b': {'n': 2}}, {'v': '1', 'name': ['A', 'B'], 'n': [1, 2]},
+                    {'v': '1', 'rows': {'a': [1, 2], 'b': [3, 4]}}):
+        for name in 'a.json', 'a':
+            assert 'the file is one object' in load(name, json.dumps(content), code=2).stderr
+        load('a.ndjson', json.dumps(content))
+        assert load.keys() == ['1']
+    for content in {'v': '1', 'n': 2}, {'id': 1, 'tags': ['a']}:
+        load('a', json.dumps(content))
+        assert load.keys() == ['1']
     load('a.jsonl', f'{json.dumps(geo)}\n{json.dumps({**geo, "type": "b"})}')
     assert load.keys() == ['FeatureCollection', 'b']
 

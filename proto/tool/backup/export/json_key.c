@@ -11,16 +11,38 @@
 
 enum { UUID_SIZE = 16 };
 
-const char *json_key_default_name(json_t *object)
+static const char *find_usual_name(const json_t *object)
 {
     static const char *const usual[] = {"key", "id", "_id"};
-    void *first = json_object_iter(object);
 
     for (unsigned i = 0; i < ARRAY_SIZE(usual); i++) {
         if (json_object_get(object, usual[i]))
             return usual[i];
     }
-    return first ? json_object_iter_key(first) : usual[0];
+    return NULL;
+}
+
+const char *json_key_default_name(json_t *object)
+{
+    const char *usual = find_usual_name(object);
+    void *first = json_object_iter(object);
+
+    if (usual)
+        return usual;
+    return first ? json_object_iter_key(first) : "key";
+}
+
+bool json_key_may_be_wrapper(json_t *object)
+{
+    const char *name;
+    json_t *member;
+
+    json_object_foreach(object, name, member)
+    {
+        if (json_array_size(member) > 0 || json_object_size(member) > 0)
+            return !find_usual_name(object);
+    }
+    return false;
 }
 
 static json_t *child_of(json_t *parent, const char *name, size_t size)
@@ -50,12 +72,15 @@ json_t *json_key_find(json_t *object, const char *name)
 /* Rows are the elements of an array of objects or arrays, or several objects under their names. */
 static size_t count_rows(json_t *member)
 {
-    const json_t *first = json_array_get(member, 0);
     const char *name;
     json_t *inner;
+    size_t index;
 
-    if (json_is_object(first) || json_is_array(first))
-        return json_array_size(member);
+    json_array_foreach(member, index, inner)
+    {
+        if (json_is_object(inner) || json_is_array(inner))
+            return json_array_size(member);
+    }
     json_object_foreach(member, name, inner)
     {
         if (!json_is_object(inner))

@@ -11,6 +11,9 @@
  * The name is valid as long as the object is. */
 const char *json_key_default_name(json_t *object);
 
+/* Whether the object contains an array or an object, and has none of those three members. */
+bool json_key_may_be_wrapper(json_t *object);
+
 /* Returns the member of this name, or NULL. Dots lead into nested objects and arrays, as in
  * "user.id" or "tags.0", unless a member has them in its own name. */
 json_t *json_key_find(json_t *object, const char *name);
