@@ -441,7 +441,8 @@ static void report(const struct load *load, bool complete)
     key_set_warn(&load->keys);
     if (may_have_lost_rows(load)) {
         tool_complain("only the last row of each key is stored; choose a --key that is unique, "
-                      "accept this with --keep-last, or keep all rows with --sibling%s",
+                      "accept this with --keep-last, or keep up to siblings_max rows of each key "
+                      "(100 by default) with --sibling%s",
                       load->tool->arguments.options.lww ? " in place of --lww" : "");
     }
     print_warning(&load->undivided, "rows without the delimiter, each its own key");
