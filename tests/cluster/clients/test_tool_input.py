@@ -2,6 +2,7 @@
 """The files and variables that the tool reads, as people and their programs save them."""
 import gzip
 import json
+import pathlib
 import re
 import shlex
 
@@ -220,6 +221,18 @@ def test_an_invalid_byte_behind_a_byte_order_mark_gets_advice_that_works(cluster
     assert load.node.call('get', str(load.bucket), '1')['values'] == [b'1,K\xf6ln']
     assert '--encoding' not in load('a.csv', content, '--as-json', code=2).stderr
     assert '--encoding' not in load('a.csv', 'a,1\nb,2'.encode('utf-16')[:-1], code=2).stderr
+
+
+def test_the_tool_uses_the_portable_modules_but_passes_on_the_users_gconv_path(cluster):
+    node = cluster.start('a')[0]
+    portable = {'SHOALD_GCONV': str(next(pathlib.Path('/usr/lib').glob('*/gconv'))),
+                'SHOAL_NODES': node.address}
+    done = shoal('load', 'b', '-', '--encoding', 'CP1252', stdin='a;1\n',
+                 variables={**portable, 'LD_DEBUG': 'libs'})
+    assert re.search(r'calling init: /proc/self/fd/\d+/CP1252.so', done.stderr), done
+    for given in {}, {'GCONV_PATH': '/opt/mine'}:
+        done = shoal('lock', 'jobs', 'one', '--', 'env', variables={**portable, **given})
+        assert done.returncode == 0 and dict(re.findall(r'(\w*GCONV\w*)=(.*)', done.stdout)) == given, done
 
 
 def test_the_key_is_found_and_reported_in_every_format(cluster):
