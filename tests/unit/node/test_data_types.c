@@ -571,6 +571,7 @@ static void test_a_remove_beside_an_item_that_expires_keeps_its_sloppy_quorum(vo
     node_rig_kill(&f->rig, 1);
     node_rig_kill(&f->rig, 2);
     node_rig_run(&f->rig, 100);
+    f->rig.machines[0].node->env.config.default_consistency = CONSISTENCY_LOCAL_QUORUM;
     f->options.set |= RPC_OPTION_PW | RPC_OPTION_TTL_MS;
     f->options.pw = 1;
     f->options.ttl_ms = 60000;
