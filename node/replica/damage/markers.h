@@ -49,11 +49,6 @@ struct damage {
 
 /* Whether the object is a damage marker. Between nodes, that is the empty object. */
 bool replica_is_marker(struct bytes object);
-/* Whether the record that has just proved unreadable is a register. */
-static inline bool damage_is_in_register(const struct damage *damage)
-{
-    return is_register_bucket(damage->unreadable_bucket) && damage->unreadable_key.size > 0;
-}
 /* Appends a damage marker to send instead of the record that has just proved unreadable. */
 void replica_append_marker(const struct replica *replica, uint64_t position, struct buffer *answer);
 /* Whether the other owners may have purged the key whose record has just proved unreadable. */
