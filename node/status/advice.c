@@ -519,7 +519,8 @@ static void advise_on_absence(struct adviser *adviser)
             "It is given up only if deleted keys, which cannot be purged meanwhile, threaten to "
             "fill a node",
             outlook->name, outlook->ailment);
-    } else if (outlook->state == GIVE_UP_BLOCKED) {
+    } else if (outlook->state == GIVE_UP_BLOCKED && !status_has_too_old(adviser->node, -1)) {
+        /* Beside an old member, the obstacle would blame the links that its release prevents. */
         advise(adviser, subject, loss_is_of_minority(&adviser->loss) ? OF_ABSENCE : "",
                "%s %s, and cannot be given up automatically: %s", outlook->name, outlook->ailment,
                outlook->obstacle);

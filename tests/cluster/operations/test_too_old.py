@@ -9,7 +9,8 @@ import pytest
 from harness import soak_faults
 from harness.admin import ask, give_admin_port, wait_advice
 from harness.changes import command, newcomers, wait_away
-from harness.cluster import SHOALD, Cluster, Node, Refused, refused, wait_until, wait_voting, wait_whole
+from harness.cluster import (SHOALD, Cluster, Node, Refused, patiently, refused, wait_until, wait_voting,
+                             wait_whole)
 from harness.last_release import V0_14
 from harness.old_programs import old_shoald, switch
 from harness.purging import wait_purged
@@ -138,11 +139,26 @@ def test_a_given_up_member_stays_out_until_it_is_upgraded(cluster: Cluster) -> N
     wait_purged(others, 20)
     victim.start()
     wait_until('it has learned that it is out', refuses)
-    check_status(others[0], 'd runs')
     wait_advice(others[0], 'Upgrade it, and it rejoins by itself')
+    wait_until('nothing else is advised', lambda: TOO_OLD not in str(others[0].status()['advice']))
     switch(victim, SHOALD)
     wait_returned(victim, nodes)
     assert present(victim, 40, r='all') == [*range(20, 40)]
+
+
+def test_a_removed_old_node_that_still_runs_causes_no_alarm(cluster: Cluster) -> None:
+    *members, removed = start_old(cluster, 'abcd')
+    patiently(members[0].call, 'remove', [removed.name], despite='refused')  # until all have their links
+    wait_until('it knows that it is out', lambda: removed.status()['state'] == 'removed')
+    for node in members:
+        node.stop()
+    for node in members:
+        switch(node, SHOALD)
+    wait_whole(members)
+    new, = newcomers(cluster, members[0], 'e', join=True)
+    wait_until('the new node has joined', new.serves)
+    assert removed.running() and 'node-too-old' not in new.log()
+    assert TOO_OLD not in str(members[0].status()['advice'])
 
 
 def test_an_old_cluster_can_be_killed_amid_a_change_and_start_as_this_release(cluster: Cluster) -> None:
