@@ -246,14 +246,39 @@ bool handle_is_deciding(const struct shoal *shoal, struct shoal_bytes bucket,
 {
     if ((!bucket.data && bucket.size > 0) || (!key.data && key.size > 0))
         return false; /* The request's own check reports this. */
-    for (const struct deciding *each = shoal->deciding; each; each = each->outer) {
-        const size_t compared = is_prefix ? MIN(key.size, each->key.size) : each->key.size;
+    for (size_t i = 0; i < DECIDING_MAX; i++) {
+        const struct deciding *each = &shoal->deciding[i];
+        const size_t compared = is_prefix ? MIN(key.size, each->key_size) : each->key_size;
 
-        if (bytes_equal(each->bucket, bytes_of(bucket.data, bucket.size)) &&
-            bytes_equal(bytes_of(each->key.data, compared), bytes_of(key.data, key.size)))
+        if (each->until_us && shoal_now_us() < each->until_us &&
+            bytes_equal(bytes_of(each->bucket, each->bucket_size),
+                        bytes_of(bucket.data, bucket.size)) &&
+            bytes_equal(bytes_of(each->key, compared), bytes_of(key.data, key.size)))
             return true;
     }
     return false;
+}
+
+/* The get of this register has checked the sizes of its name. */
+static struct deciding *mark_deciding(struct shoal *shoal,
+                                      const struct shoal_register_request *write)
+{
+    struct deciding *mark = &shoal->deciding[0];
+
+    for (size_t i = 1; i < DECIDING_MAX; i++)
+        if (shoal->deciding[i].until_us < mark->until_us)
+            mark = &shoal->deciding[i];
+    mark->until_us = shoal_now_us() + (uint64_t)write->options.timeout_ms * 1000;
+    mark->bucket_size = write->bucket.size;
+    mark->key_size = write->key.size;
+    memcpy(mark->bucket, write->bucket.data, mark->bucket_size);
+    memcpy(mark->key, write->key.data, mark->key_size);
+    return mark;
+}
+
+static void unmark_deciding(struct deciding **mark)
+{
+    (*mark)->until_us = 0;
 }
 
 /* Calls `decide`, and checks that its change loses nothing by accident. */
@@ -262,13 +287,10 @@ static int decide(struct shoal *shoal, const struct shoal_modifier *modifier,
                   enum shoal_change *ret_change)
 {
     static const char not_set;
-    const struct deciding deciding = {bytes_of(write->bucket.data, write->bucket.size),
-                                      bytes_of(write->key.data, write->key.size), shoal->deciding};
+    [[maybe_unused]] CLEANUP(unmark_deciding) struct deciding *mark = mark_deciding(shoal, write);
 
     write->value = shoal_view(&not_set, 0);
-    shoal->deciding = &deciding;
     *ret_change = modifier->decide(modifier->context, old, &write->value);
-    shoal->deciding = deciding.outer;
     if (*ret_change != SHOAL_CHANGE_PUT)
         return (unsigned)*ret_change > SHOAL_CHANGE_DELETE ? SHOAL_E_ARGUMENT : 0;
     if ((const void *)write->value.data == &not_set)

@@ -28,6 +28,7 @@ HERE = pathlib.Path(__file__).parent
 ROOT = HERE.parents[2]
 CLIENT = ROOT / 'proto' / 'client'
 STRICT = ['-Wall', '-Wextra', '-pedantic', '-Wshadow', '-Werror']
+CXX = shutil.which('clang++-22') or shutil.which('clang++') or shutil.which('g++')
 
 without_coverage = pytest.mark.skipif('LLVM_PROFILE_FILE' in os.environ,
                                       reason='measuring coverage adds symbols and counters to the library')
@@ -103,12 +104,13 @@ def test_the_api_is_exported_and_nothing_else():
 
 @without_coverage
 def test_the_library_has_no_state_of_its_own():
-    """The table of lookups is used only after shoal_allow_threads."""
+    """The table of lookups is used only after shoal_allow_threads. DW.ref is the compiler's pointer to its
+    handler of exceptions, which only the loader writes."""
     listed = run_program('nm', '-f', 'sysv', installed().libraries / 'libshoal.a').stdout
     rows = [[cell.strip() for cell in line.split('|')] for line in listed.splitlines()]
     found = [row[0] for row in rows if len(row) == 7 and not is_of_sanitizer(row[0]) and
              re.match(r'\.t?(data|bss)(?!\.rel\.ro)|\*COM\*', row[6])]
-    assert len(rows) > 100 and found == ['lookups'], found
+    assert len(rows) > 100 and [name for name in found if not name.startswith('DW.ref.')] == ['lookups']
 
 
 def test_what_is_installed_is_complete():
@@ -128,9 +130,8 @@ def test_the_header_is_c99_and_cxx():
                       '#include <shoal_watch.h>\n#include <shoal_index.h>\n#include <shoal_transaction.h>\n'
                       'int main(void) { return shoal_version()[0] == 0 || shoal_text(0).size; }\n')
     installed().run(installed().compile(source, '-std=c99', *STRICT, '-Wstrict-prototypes'))
-    cxx = shutil.which('clang++-22') or shutil.which('clang++') or shutil.which('g++')
     for standard in ('c++11', 'c++20'):
-        run_program(cxx, f'-std={standard}', *STRICT, '-fsyntax-only', '-x', 'c++', source,
+        run_program(CXX, f'-std={standard}', *STRICT, '-fsyntax-only', '-x', 'c++', source,
                     *installed().flags('--cflags'))
 
 
@@ -157,6 +158,17 @@ def test_registers_are_modified_and_locked(cluster):
     wait_until('registers work', lambda: node.call('register_get', 'b', 'k'))
     user('modify', node.address)
     user('locks', node.address)
+
+
+def test_a_handle_outlives_an_exception_or_a_jump_out_of_decide(cluster):
+    node = cluster.start('a')[0]
+    wait_until('registers work', lambda: node.call('register_get', 'b', 'k'))
+    compiled = cluster.directory / 'throw.o'
+    run_program(CXX, '-c', '-fPIC', *installed().flags('--cflags'), HERE / 'libshoal_throw.cc',
+                '-o', compiled)
+    for libraries in installed().flags('--libs'), installed().static():
+        program = installed().compile(compiled, libraries=[*libraries, '-lstdc++'])
+        installed().run(program, node.address)
 
 
 def test_counters_sets_and_maps_are_changed_and_read(cluster):

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+// Leaves `decide` without returning, and goes on to use the handle. test_libshoal.py runs it.
+#include <csetjmp>
+#include <shoal.h>
+#include <shoal_register.h>
+#include <unistd.h>
+
+static std::jmp_buf outside;
+
+static shoal_change leave(void *jumps, const shoal_register *, shoal_bytes *)
+{
+    if (jumps)
+        std::longjmp(outside, 1);
+    throw 1;
+}
+
+static int put(struct shoal *shoal, const char *key)
+{
+    shoal_reply reply = {};
+    const int r = shoal_register_put(shoal, shoal_text("b"), shoal_text(key), shoal_text("v"),
+                                     nullptr, &reply);
+
+    shoal_reply_fini(&reply);
+    return r;
+}
+
+/* Ends the program if the call returns. */
+static void leave_modify(struct shoal *shoal, const shoal_modifier &modifier)
+{
+    shoal_reply reply = {};
+
+    if (setjmp(outside))
+        return;
+    try {
+        _exit(100 +
+              shoal_register_modify(shoal, shoal_text("b"), shoal_text("k"), &modifier, &reply));
+    } catch (int) {
+    }
+}
+
+int main(int, char **arguments)
+{
+    shoal_config config = {};
+    struct shoal *shoal;
+
+    config.nodes = &arguments[1];
+    config.node_count = 1;
+    if (shoal_open(&config, &shoal))
+        return 1;
+    leave_modify(shoal, {leave, nullptr, 0, 60000});
+    if (put(shoal, "k"))
+        return 2;
+    leave_modify(shoal, {leave, shoal, 0, 2000});
+    if (put(shoal, "other"))
+        return 3;
+    sleep(2);
+    _exit(put(shoal, "k") ? 4 : 0); // without a check for leaks, because the jump has left one
+}
