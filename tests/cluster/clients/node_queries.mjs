@@ -64,6 +64,7 @@ assert.deepEqual((await all(handle.scan(advised))).map(({ key }) => String(key))
 await db.declareIndex('tickets', 'id');
 for (const [mistake, words, corrected, keys] of [
   [{ where: { owner: null } }, /MISSING for a null/, { where: { owner: MISSING } }, 't2,t3'],
+  [{ where: { id: 2 ** 64 - 2 } }, /give a BigInt/, { where: { id: 2n ** 64n - 2n } }, 't2'],
   [{ cursor: 't4' }, /goes on with 'after'/, { after: 't4' }, 't5']]) {
   await assert.rejects(all(handle.scan(mistake)), words);
   assert.equal((await all(handle.scan(corrected))).map(({ key }) => key).join(), keys);

@@ -222,8 +222,8 @@ export interface ScanOptions extends Omit<ListOptions, 'returnBody'> {
 export interface QueryOptions extends ScanOptions {
   /**
    * The value that each of these fields must have. Types never convert, so 3 is not '3'. An array matches by one of its
-   * elements. {@link MISSING} asks for a null or missing field, and other symbols are refused. From 2^53 on, give an id as
-   * a BigInt, because a number may have been rounded.
+   * elements. {@link MISSING} asks for a null or missing field, and other symbols are refused. From 2^53 on, an integer of
+   * up to 64 bits must be a BigInt.
    */
   where?: Readonly<Record<string, string | number | bigint | boolean | symbol>>;
   /** Sort by this field, and then by key. */

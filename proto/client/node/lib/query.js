@@ -38,6 +38,9 @@ function scalarText(subject, value, advice) {
 /** @param {string} field @param {unknown} value */
 function equalityText(field, value) {
   const subject = `the field '${field}' of 'where'`;
+  if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER && value >= -(2 ** 63) && value <= 2 ** 64) {
+    throw errorOf('bad_request', `${subject} may have been rounded to another id; from 2^53 on, give a BigInt`);
+  }
   const advice = 'it takes a string, a number, a boolean, or MISSING for a null or missing field';
   return `${JSON.stringify(field)}:${scalarText(subject, value, advice)}`;
 }
