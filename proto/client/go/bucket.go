@@ -142,7 +142,7 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func(values [][]b
 	if err != nil {
 		return Written{}, first.finish(err)
 	}
-	first.options.restoreTTL(&b.handle)
+	first.options.set |= b.defaults.set & (1 << optTTL) // KeepTTL has displaced it, but a missing key needs it.
 	written, failure := first.update(merge)
 	return written, first.report(failure)
 }

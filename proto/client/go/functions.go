@@ -34,9 +34,6 @@ func (o *options) chooseExpiry(call string, exists, expires bool) *Error {
 	return nil
 }
 
-// restoreTTL gives back the handle's TTL, which KeepTTL has displaced, for a key that has no expiry to keep.
-func (o *options) restoreTTL(h *handle) { o.set |= h.defaults.set & (1 << optTTL) }
-
 // lifetimes is what a get tells of its values if it names head as false. A node before 1.0 tells nothing.
 type lifetimes struct {
 	leftMS       []int64 // 0 for a value that never expires

@@ -119,7 +119,7 @@ func (g *Registers) Add(ctx context.Context, key string, amount int64, opts ...O
 // in its own goroutine.
 //
 // Modify takes [TTL] and [KeepTTL]. It needs one of them, or the TTL of these Registers, to replace a value
-// that expires.
+// that expires. As in Put, KeepTTL displaces the TTL of these Registers, also for an absent register.
 func (g *Registers) Modify(ctx context.Context, key string, change func(Register) ([]byte, error),
 	opts ...Option) (Register, error) {
 	whole, err := g.keyRequest(ctx, "Registers.Modify", key, opts, forAll|1<<optTTL|1<<optKeepTTL)
@@ -129,7 +129,6 @@ func (g *Registers) Modify(ctx context.Context, key string, change func(Register
 	if err != nil {
 		return Register{}, whole.finish(err)
 	}
-	whole.options.restoreTTL(&g.handle)
 	stored, failure := whole.modify(change)
 	return stored, whole.report(failure)
 }
@@ -143,7 +142,8 @@ func (whole *request) modify(change func(Register) ([]byte, error)) (Register, e
 	err = turn.await(ctx, lastRound, least(turnStall, span/4))
 	for round := 0; err == nil; round++ {
 		if now() >= lastRound {
-			err = &Error{Code: "timeout", Message: "others changed the register until the time was over", own: true}
+			err = &Error{Code: "timeout", own: true,
+				Message: "others changed the register until the time was over, or a goroutine of the function did"}
 			break
 		}
 		read, write := *whole, *whole

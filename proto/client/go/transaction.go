@@ -205,7 +205,8 @@ func (whole *request) transact(reads []Op, plan func([]Register) ([]Op, error)) 
 		if left := whole.lastRound() - now(); left > 0 {
 			err = c.sleep(whole.ctx, c.pauseAfter(now()-begun, left))
 		} else {
-			err = &Error{Code: "timeout", Message: "others changed the registers until the time was over", own: true}
+			err = &Error{Code: "timeout", own: true,
+				Message: "others changed the registers until the time was over, or a goroutine of the plan did"}
 		}
 		if err != nil {
 			return whole.outcomeOfRounds(err)
@@ -236,7 +237,7 @@ func (whole *request) commitIfUnchanged(ops, reads []Op, seen []Register) (outda
 				return false, badRequest("Transact has read its register and gives it a condition, so it may "+
 					"have none").ofItem("op", at)
 			}
-			if op, err = op.withExpiry(whole.options, seen[i]); err != nil {
+			if op, err = op.withExpiry(whole.options, seen[i].Version != 0, !seen[i].Expires.IsZero()); err != nil {
 				return false, err.ofItem("op", at)
 			}
 			delete(places, op.register())
@@ -245,7 +246,7 @@ func (whole *request) commitIfUnchanged(ops, reads []Op, seen []Register) (outda
 	}
 	for i := range ops {
 		if _, unread := places[ops[i].register()]; unread {
-			op, _ := ops[i].withExpiry(whole.options, Register{}) // Only a known expiry is a reason to fail.
+			op, _ := ops[i].withExpiry(whole.options, true, false) // Only a known expiry is a reason to fail.
 			sent, origins = append(sent, op), append(origins, i)
 		}
 	}

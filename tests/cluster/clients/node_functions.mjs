@@ -30,6 +30,10 @@ async function expiryOfRegisters() {
   await plain.put('k', 'old', { ttlMs: HOUR_MS });
   await transact(lasting, 'k', never, keep);
   equal(await left('k'), 1);
+  await plain.put('lasts', 'old');
+  await db.transact([], () => ['k', 'lasts'].map((key) => op.put(lasting, key, 'new')), keep);
+  await transact(lasting, 'new', {}, keep);
+  equal(await Promise.all(['k', 'lasts', 'new'].map(left)), [1, 0, 0]);
 }
 
 async function expiryOfPlainKeys() {
@@ -81,14 +85,33 @@ async function numbers() {
   await db.registers.add('posts', 'sum', 2n ** 53n + 1n);
   equal((await posts.registers.modify('sum', (sum) => sum + 2n)).value, 2n ** 53n + 3n);
   const [{ changes }] = await all(posts.follow({ registers: true, prefix: 'sum', waitMs: 0 }));
-  equal(changes[0].values, [2n ** 53n + 3n]);
+  equal([changes[0].value, changes[0].values], [2n ** 53n + 3n, [2n ** 53n + 3n]]);
+  await db.commit([op.add(posts.registers, 'count', 2n ** 60n)]);
+  await db.transact([[posts.registers, 'count']], (count) => [op.put(posts.registers, 'count', count + 1n)]);
+  equal((await db.snapshot([[posts.registers, 'count']]))[0].value, 2n ** 60n + 1n);
+  await posts.registers.put('count', 2 ** 60);
+  equal((await posts.registers.add('count', 1)).value, 1152921504606847001n);
+  await queriesForNumbers(posts);
 
+  const deep = `${'['.repeat(10_000)}${0.1 + 0.2}${']'.repeat(10_000)}`; // too deep for a replacer or a reviver
+  await db.registers.put('deep', 'k', deep);
+  await db.bucket('deep', { codec: JSON }).registers.modify('k', (value) => value);
+  equal(String((await db.registers.get('deep', 'k')).value), deep);
+
+  BigInt.prototype.toJSON = function () { return String(this); };
+  await posts.registers.modify('k', (post) => post);
+  await posts.registers.put('count', 5n);
+  equal((await db.registers.getMany('posts', ['k', 'count'])).map(({ value }) => String(value)), [text, '5']);
+}
+
+async function queriesForNumbers(posts) {
   await db.declareIndex('posts', ['n']);
-  for (const n of [2 ** 53 - 1, 2 ** 53, 2n ** 53n + 1n, 2 ** 60, 2n ** 64n - 1n, -(2n ** 63n), 2 ** 64, 1e20, -1e300, 0.1]) {
+  const same = [2 ** 53 - 1, 2n ** 53n + 1n, 2n ** 64n - 1n, -(2n ** 63n), -1e19, 1e20, -1e300, 0.1].map((n) => [n, n]);
+  for (const [n, read] of [...same, [2 ** 53, 2n ** 53n], [1767225600201 * 1e6, 1767225600201000000n]]) {
     await posts.registers.put('n', { n, at: new Date(0), unset: undefined });
-    for (const query of [{ where: { n } }, { orderBy: 'n', atLeast: n, atMost: n }]) {
+    for (const query of [{ where: { n: read } }, { orderBy: 'n', atLeast: n, atMost: n }]) {
       const found = await all(posts.registers.scan({ ...query, values: true }));
-      equal(found.map(({ value }) => value), [{ n, at: '1970-01-01T00:00:00.000Z' }]);
+      equal(found.map(({ value }) => value), [{ n: read, at: '1970-01-01T00:00:00.000Z' }]);
     }
   }
 }

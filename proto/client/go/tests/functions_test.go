@@ -31,8 +31,8 @@ func TestAChangedRegisterGetsTheExpiryThatIsNamed(t *testing.T) {
 	transact := func(key string, option shoal.Option) error {
 		return db.Transact(ctx, []shoal.Name{g.Named(key)}, planning(shoal.OpPut(g, key, value)), option, patient)
 	}
-	for _, change := range []func(string, shoal.Option) error{modify, transact} {
-		for expected, option := range map[[2]int]shoal.Option{{1, 2}: shoal.KeepTTL(), {0, 0}: shoal.TTL(0), {2, 2}: {}} {
+	for kept, change := range map[[2]int]func(string, shoal.Option) error{{1, 0}: modify, {1, 2}: transact} {
+		for expected, option := range map[[2]int]shoal.Option{kept: shoal.KeepTTL(), {0, 0}: shoal.TTL(0), {2, 2}: {}} {
 			must(g.Put(ctx, "present", value, shoal.TTL(time.Hour)))
 			must(g.Delete(ctx, "absent"))
 			check(change("present", option))
@@ -40,6 +40,9 @@ func TestAChangedRegisterGetsTheExpiryThatIsNamed(t *testing.T) {
 			same(t, [2]int{hours("present"), hours("absent")}, expected)
 		}
 	}
+	must(g.Put(ctx, "unread", value, shoal.TTL(time.Hour)))
+	check(db.Transact(ctx, nil, planning(shoal.OpPut(g, "unread", value)), shoal.KeepTTL(), patient))
+	same(t, hours("unread"), 1)
 }
 
 func TestUpdateKeepsAnExpiryOnlyIfAllSiblingsHaveOne(t *testing.T) {

@@ -60,12 +60,12 @@ export class Op {
 
   /**
    * The expiry that a put names itself wins over that of `transact`, and that wins over the handle's.
-   * @param {Options} options of `transact` @param {Register<unknown>} [seen]
+   * @param {Options} options of `transact` @param {Register<unknown>} [seen] without it, the register may exist
    */
   withExpiry(options, seen) {
     if (!('put' in this.#fields) || this.#namesExpiry) return this;
     const { ttl_ms, ...fields } = this.#fields;
-    const expiry = chooseExpiry('transact', { ttl_ms, ...options }, Boolean(seen?.version), Boolean(seen?.expiresMs));
+    const expiry = chooseExpiry('transact', { ttl_ms, ...options }, seen?.version !== 0, Boolean(seen?.expiresMs));
     return new Op(this.bucket, this.key, { ...fields, ...expiry }, this.#handle);
   }
 }

@@ -155,7 +155,9 @@ export class Registers {
       for (let round = 1, latest = deadline; ; round++) {
         await turn.take(latest, round === 1 ? FIRST_TURN_MS : Infinity);
         const begun = now();
-        if (begun >= latest) throw errorOf('timeout', `others kept changing the register for ${timeoutMs} ms`);
+        if (begun >= latest) {
+          throw errorOf('timeout', `others kept changing the register for ${timeoutMs} ms, or a task that the function has started did`);
+        }
         const done = await this.#modifyOnce(names, change, expiry, deadline);
         if (done) return done;
         latest = deadline - Math.min(now() - begun, PAUSE_MS_MAX);

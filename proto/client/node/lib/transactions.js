@@ -133,7 +133,9 @@ export class Transactions {
       });
       if (ops.length === 0 || await this.#commitUnlessChanged(ops, reads, seen, expiry, left())) return;
       const ended = now();
-      if (ended >= lastRound) throw errorOf('timeout', `others kept changing the registers for ${timeoutMs} ms`);
+      if (ended >= lastRound) {
+        throw errorOf('timeout', `others kept changing the registers for ${timeoutMs} ms, or a task that the plan has started did`);
+      }
       await sleep(pauseMs(ended - begun, lastRound - ended));
     }
   }

@@ -70,10 +70,11 @@ def commit(client: BaseClient, given_ops: Iterable[Op], given: Given) -> Steps[N
 
 
 def _with_expiry(op: Op, options: Options, seen: DecodedRegister | None) -> Op:
-    """The expiry that a put names itself wins over that of the call, and that wins over the handle's."""
+    """The expiry that a put names itself wins over that of the call, and that wins over the handle's. A
+    register that was not read may exist, so it may have an expiry to keep."""
     if 'put' not in op._fields or op._names_expiry:
         return op
-    exists, expires = (bool(seen.version), bool(seen.expires_ms)) if seen else (False, False)
+    exists, expires = (bool(seen.version), bool(seen.expires_ms)) if seen else (True, False)
     fields = {name: value for name, value in op._fields.items() if name != 'ttl_ms'}
     expiry = choose_expiry('transact', op.key, op._fields | options, exists, expires)
     return replace(op, _fields=fields | expiry)
@@ -135,6 +136,6 @@ def transact(client: BaseClient, names: Iterable[RegisterName], plan: Callable[.
         if not ops or (yield from _commit_unless_changed(client, ops, reads, seen, options, time_left())):
             return
         if (ended := now()) >= last_round:
-            raise error_of('timeout', 'other clients changed the registers in every round, '
-                                      'until the time was over')
+            raise error_of('timeout', 'other clients changed the registers in every round, until the time '
+                                      'was over; or a task or thread that the plan has started did')
         yield _pause(ended - begun, last_round - ended)
