@@ -61,6 +61,10 @@ def test_a_changed_register_gets_the_expiry_that_is_named_nearest_to_it(db):
     assert left('k') == 1
     transact(lasting, 'k', never, **keep)
     assert left('k') == 0
+    plain.put('unread', 'old', ttl_ms=HOUR_MS)
+    db.transact([], lambda: [op.put(lasting, key, 'new') for key in ('k', 'unread')], **keep)
+    transact(lasting, 'absent', keep)
+    assert [left(key) for key in ('k', 'unread', 'absent')] == [0, 1, 0]
 
 
 def test_an_update_keeps_the_longest_expiry_of_the_siblings(db, node):
@@ -77,6 +81,11 @@ def test_an_update_keeps_the_longest_expiry_of_the_siblings(db, node):
     assert hours(node, 'b', 'both') == [0]
     db.update('b', 'both', lambda _: shoal.DELETE)
     assert db.update('b', 'both', lambda _: None).siblings == 0 and hours(node, 'b', 'both') == []
+
+
+def test_an_update_passes_on_a_stop_iteration(db):
+    with pytest.raises(StopIteration):
+        db.update('b', 'missing', lambda values: next(iter(values)))
 
 
 def test_a_section_names_an_expiry_only_for_plain_keys(db, node):

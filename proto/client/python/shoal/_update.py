@@ -10,7 +10,7 @@ from ._errors import ShoalError, error_of
 from ._functions import check_result, choose_expiry
 from ._options import Options, check_options, split_options, to_bytes
 from ._request import Request
-from ._steps import Returned, Steps
+from ._steps import Returned, Steps, follow
 from ._system import new_request_id, now
 from ._turns import STALL_S
 from ._types import DELETE, Answer, Data, Read, Written
@@ -81,3 +81,21 @@ def update(client: BaseClient, bucket: Data, key: Data, merge: Merge,
             if done.siblings <= 1:
                 break
     return done
+
+
+class _Stopped(Exception):
+    """Carries a StopIteration through generators, which would turn it into a RuntimeError."""
+
+
+def update_blocking(client: BaseClient, bucket: Data, key: Data, merge: Merge, given: Mapping[str, object],
+                    run: Callable[[Request], object]) -> Written:
+    def carrying(values: list[bytes]) -> object:
+        try:
+            return merge(values)
+        except StopIteration as stop:
+            raise _Stopped(stop) from None
+
+    try:
+        return follow(update(client, bucket, key, carrying, given), run)
+    except _Stopped as stopped:
+        raise stopped.args[0] from None
