@@ -20,7 +20,7 @@ func ttlOption(id option, d time.Duration) Option {
 		made.fault = "takes a duration, but this looks like a Unix time; use time.Until, or give 0 for no expiry"
 	} else if lacksUnit(d) {
 		made.fault = "is " + d.String() + ", because a bare number means nanoseconds; give a unit, as in " +
-			"3600000*time.Millisecond, or round a computed time to milliseconds"
+			"3600*time.Second, or round a computed time to milliseconds"
 	}
 	return made
 }
@@ -32,10 +32,12 @@ func looksLikeUnixTime(d time.Duration) bool {
 	return d > year && d >= unixTime-day && d <= unixTime+year
 }
 
-// lacksUnit reports whether d looks like whole minutes that were written as a bare number of milliseconds.
-// A computed time, such as that of time.Until, is rarely so round.
+// lacksUnit reports whether d looks like a bare number: whole minutes in milliseconds, or whole days or hours in
+// seconds. A computed time, such as that of time.Until, is rarely so round. Hours count only up to a year,
+// because too many computed times would pass for them.
 func lacksUnit(d time.Duration) bool {
-	return d > time.Millisecond && d < time.Second && d%60_000 == 0 && d%time.Millisecond != 0
+	isRound := d%60_000 == 0 || d%86_400 == 0 || (d%3600 == 0 && d <= 366*86_400)
+	return isRound && d > time.Millisecond && d < time.Second && d%time.Millisecond != 0
 }
 
 // checkDropPrefix refuses a variable that should have held the Prefix of a drop.
