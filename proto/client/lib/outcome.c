@@ -40,6 +40,13 @@ const char *shoal_outcome_text(int outcome)
     return (unsigned)outcome < ARRAY_SIZE(texts) ? texts[outcome] : "an outcome of a later version";
 }
 
+struct shoal_bytes shoal_unset_text(void)
+{
+    static char unset[1]; /* not const, so that no linker merges it with "" */
+
+    return shoal_view(unset, 0);
+}
+
 const char *shoal_version(void)
 {
     return SHOAL_VERSION;

@@ -55,7 +55,7 @@ static int call(const struct scan *scan, struct shoal_reply *ret_reply)
         .bucket = shoal_text(arguments->positional[0]),
         .prefix = shoal_text(arguments->prefix),
         .after = shoal_text(arguments->after),
-        .before = shoal_text(arguments->before),
+        .before = arguments->before ? shoal_text(arguments->before) : shoal_view(NULL, 0),
         .cursor = shoal_view(scan->cursor.data, scan->cursor.size),
         .limit = (uint32_t)MIN(scan->left, (uint64_t)SHOAL_SCAN_LIMIT_MAX),
         .reverse = arguments->reverse,

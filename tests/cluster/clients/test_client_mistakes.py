@@ -28,8 +28,8 @@ def lines():
     for head, *rest in paragraphs('client_mistakes.txt'):
         title, word, meant, harm = map(str.strip, head.split('|'))
         for way, outcome, code in (line.split(maxsplit=2) for line in rest):
-            assert way in WAYS and (outcome != 'silent' or way == 'c'), code
-            lost = {'refused': '', 'conflict': '', 'obeyed': meant, 'warns': harm, 'silent': harm}[outcome]
+            assert way in WAYS, code
+            lost = {'refused': '', 'conflict': '', 'obeyed': meant, 'warns': harm}[outcome]
             yield way, title, word, outcome, lost, code
 
 
@@ -70,7 +70,7 @@ def test_a_mistake_is_obeyed_refused_or_warned_of(cluster, way):
             own, cases, WAYS[way](cluster, node, cases), strict=True):
         got = outcome_of(code, warnings), lost_in(node, case['B'])
         said = {'refused': message, 'warns': ''.join(warnings)}.get(outcome)
-        if got != ('ok' if outcome in ('obeyed', 'silent') else outcome, lost) or (
+        if got != ('ok' if outcome == 'obeyed' else outcome, lost) or (
                 said is not None and word.lower() not in said.lower()):
             wrong.append(f'{title}: {outcome} {case["code"]}: got {got} {message} {warnings}')
     assert own and not wrong, '\n'.join(wrong)

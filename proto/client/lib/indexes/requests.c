@@ -41,7 +41,8 @@ static bool append_string(struct buffer *json, struct shoal_bytes string)
     static const char digits[] = "0123456789abcdef";
     const uint8_t *text = string.data;
 
-    if (!text || json->size > SHOAL_QUERY_SIZE_MAX || string.size > SHOAL_QUERY_SIZE_MAX)
+    if (!text || text == shoal_unset_text().data || json->size > SHOAL_QUERY_SIZE_MAX ||
+        string.size > SHOAL_QUERY_SIZE_MAX)
         return false;
     buffer_append_u8(json, '"');
     for (size_t at = 0, size; at < string.size; at += size) {
