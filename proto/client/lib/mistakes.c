@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds what is wrong in a struct shoal_options. Each function returns a sentence, or NULL. */
+#include "proto/client/lib/pending.h"
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/client/shoal.h"
 
@@ -22,6 +23,11 @@ static const char *naming_mistake(const struct shoal_options *options)
         !(options->set & SHOAL_OPTION_REQUEST_ID))
         return "`retry` would make a new write; give the `request_id` of the first attempt, and "
                "name SHOAL_OPTION_REQUEST_ID in `set`";
+    /* The node refuses any other context beside `overwrite`, but an empty one is not sent. */
+    if (context_is_given_empty(options) && (options->set & SHOAL_OPTION_OVERWRITE) &&
+        options->overwrite)
+        return "`overwrite` would replace values that the empty `context` does not cover; name "
+               "only one of SHOAL_OPTION_OVERWRITE and SHOAL_OPTION_CONTEXT in `set`";
     return NULL;
 }
 
