@@ -5,7 +5,6 @@ import json
 import os
 import time
 import types
-import warnings
 
 import pytest
 
@@ -203,9 +202,6 @@ def test_python_splits_and_repeats_batches_of_registers(cluster, patient_clients
         people = db.bucket('people', codec=json).registers
         fails('TypeError', 'without values=True', people.put_many,
               [(each.key, each.value, each.version) for each in people.list()])
-        with warnings.catch_warnings(record=True) as caught:
-            people.put('dan', None, if_match=people.put('dan', None).version)
-        assert ['without values=True' in str(each.message) for each in caught] == [True]
         seen = people.get_many(['ann', 'bob', 'cid'])
         assert values(seen) == [{'age': 3}, [], None] and seen[0].expires_ms
         fail_once(proxies, b'bob', ['timeout', 'lost', {}])

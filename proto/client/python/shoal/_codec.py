@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Applies the codec of a bucket handle."""
+import enum
 import json
 from typing import TYPE_CHECKING, Any, cast
 
@@ -14,7 +15,21 @@ if TYPE_CHECKING:
 _STRICT_JSON = json.JSONEncoder(allow_nan=False)
 
 
+class Placeholder(enum.Enum):
+    """Stands for a value that a listing has not fetched. None would not do, because a codec can store it."""
+    NOT_LISTED = enum.auto()
+
+    def __bool__(self) -> bool:
+        return False
+
+
+NOT_LISTED = Placeholder.NOT_LISTED
+
+
 def encode(codec: 'Codec | None', value: Any) -> Data:
+    if value is NOT_LISTED:
+        raise TypeError('this entry has no value, because it was listed without values=True; pass that to '
+                        'list or scan')
     if cast(object, codec) is json:
         return _STRICT_JSON.encode(value)
     return codec.dumps(value) if codec else cast(Data, value)
