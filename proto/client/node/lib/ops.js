@@ -4,7 +4,7 @@ import { checkCount } from './arguments.js';
 import { Bucket, BucketRegisters } from './bucket.js';
 import { errorOf } from './errors.js';
 import { chooseExpiry } from './functions.js';
-import { CONDITIONS, KNOWN, literal, protocolOptions, toBytes, toInt64 } from './options.js';
+import { KNOWN, literal, protocolOptions, toBytes, toInt64 } from './options.js';
 
 /** @import { Data, Register } from '../index.js' */
 /** @import { Options } from './options.js' */
@@ -86,11 +86,7 @@ function named(bucket, key) {
 function fieldsOf(kind, handle, options) {
   const own = literal(KNOWN[kind], options);
   for (const [name, value] of Object.entries(own)) {
-    const isMissing = value === undefined || value === null;
-    if (isMissing && CONDITIONS.includes(name)) {
-      throw new TypeError(`option '${name}' cannot be ${value}; give a value, or leave the option out`);
-    }
-    if (!isMissing && FLAGS.includes(name) && typeof value !== 'boolean') {
+    if (value !== undefined && value !== null && FLAGS.includes(name) && typeof value !== 'boolean') {
       throw new TypeError(`option '${name}' must be true or false, not a ${typeof value}`);
     }
   }

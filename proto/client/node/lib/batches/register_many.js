@@ -24,7 +24,6 @@ export function registerEntryOf(entry) {
 
 /** An undefined version is refused, because the write would lose its condition. @param {unknown[]} rest */
 function conditionOf(rest) {
-  if (rest.length > 1) throw new TypeError('a key to delete must be key or [key, version]');
   return rest.length > 0 ? { if_match: toInt64('a version', rest[0]) } : {};
 }
 
@@ -34,7 +33,9 @@ function itemOf(method, given) {
     const [key, value, ...rest] = registerEntryOf(given);
     return { key: toBytes('key', key, 1, 1024), value: toBytes('value', value, 0, 8 << 20), own: conditionOf(rest) };
   }
-  const [key, ...rest] = method === 'register_delete' && Array.isArray(given) ? given : [given];
+  const hasVersion = method === 'register_delete' && Array.isArray(given);
+  if (hasVersion && given.length !== 2) throw new TypeError('a key to delete must be key or [key, version]');
+  const [key, ...rest] = hasVersion ? given : [given];
   return { key: toBytes('key', key, 1, 1024), own: conditionOf(rest) };
 }
 
