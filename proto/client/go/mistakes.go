@@ -17,7 +17,8 @@ const day, year = 24 * time.Hour, 365 * 24 * time.Hour
 func ttlOption(id option, d time.Duration) Option {
 	made := duration(id, d)
 	if looksLikeUnixTime(d) {
-		made.fault = "takes a duration, but this looks like a Unix time; use time.Until, or give 0 for no expiry"
+		made.fault = "takes a duration, but this looks like a Unix time; use time.Until " +
+			"(0 means no expiry, but a lock must expire)"
 	} else if lacksUnit(d) {
 		made.fault = "is " + d.String() + ", because a bare number means nanoseconds; give a unit, as in " +
 			"3600*time.Second, or round a computed time to milliseconds"

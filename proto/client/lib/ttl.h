@@ -8,8 +8,8 @@
 #define TTL_YEAR_MS (365 * UINT64_C(86400000))
 /* Follows the name of the option. */
 #define TTL_UNIX_TIME_TEXT                                                                         \
-    "takes a duration, but this looks like a Unix time; subtract the present time, or give 0 for " \
-    "no expiry"
+    "takes a duration, but this looks like a Unix time; subtract the present time (0 means no "    \
+    "expiry, but a lock must expire)"
 
 /* The range is narrow, so that round figures for "nearly for ever", such as 50 years, pass. The
  * first condition is for a machine whose clock was never set. */

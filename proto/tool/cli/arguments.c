@@ -419,6 +419,15 @@ static bool check_repeated(enum command command, const struct flag *flag)
     return true;
 }
 
+/* Says what to use in place of a flag that the command does not take, or returns "". */
+static const char *advice_instead_of(const struct flag *flag, enum command command)
+{
+    if (command == COMMAND_DROP && strcmp(flag->name, "limit") == 0)
+        return "; to delete only some keys, give --prefix, or find them with shoal scan --limit "
+               "and delete each of them";
+    return is_only_for_registers(flag) ? "; only registers have it: see shoal help register" : "";
+}
+
 /* Makes the checks that need the whole command line. */
 static bool check(struct arguments *arguments, const unsigned *seen)
 {
@@ -429,9 +438,7 @@ static bool check(struct arguments *arguments, const unsigned *seen)
 
         if (seen[i] > 0 && !help_takes(arguments->command, flag)) {
             return complain("--%s has no meaning for %s%s", flag->name, command->name,
-                            is_only_for_registers(flag)
-                                ? "; only registers have it: see shoal help register"
-                                : "");
+                            advice_instead_of(flag, arguments->command));
         }
         if (seen[i] > 1 && !check_repeated(arguments->command, flag))
             return false;
