@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs client_mistakes.txt through every library, the gateway and the tool."""
 import functools
+import json
 import time
 
 import pytest
@@ -8,7 +9,7 @@ import pytest
 from harness import mistakes
 from harness.client_tables import paragraphs
 from harness.cluster import wait_voting
-from harness.exports import export_of, imported
+from harness.exports import export_of, imported, tool
 from harness.redis_port import start
 
 pytestmark = pytest.mark.quick
@@ -83,3 +84,16 @@ def test_redis_commands_and_imports_may_have_a_ttl_that_looks_like_a_unix_time(c
     assert redis('set', 'k', 'v', 'px', now) == 'OK' and abs(redis('pttl', 'k') - now) < 600_000
     assert sum(imported(node, export_of(('k', {'value': 'v', 'expires_ms': 2 * now}))).values()) > 0
     assert node.call('get', 'b', 'k')['values'] == [b'v']
+
+
+def test_a_restore_may_have_a_ttl_that_looks_like_a_unix_time(cluster):
+    node, = cluster.start('a', n_max=1)
+    wait_voting([node])
+    now, backups = int(time.time() * 1000), cluster.directory / 'backups'
+    node.call('put', 'b', 'k', 'v', {'ttl_ms': now})
+    node.call('register_put', 'b', 'r', 'v', {'ttl_ms': now})
+    tool(node, 'backup', backups)
+    tool(node, 'restore', backups, '--bucket', 'b', '--as', 'c')
+    rows = [json.loads(line) for line in tool(node, 'export', 'c').stdout.splitlines()]
+    expiries = [value['expires_ms'] for row in rows for value in row.get('values', [])]
+    assert expiries == [pytest.approx(2 * now, abs=600_000)] * 2, rows
