@@ -42,7 +42,7 @@ const char *shoal_outcome_text(int outcome)
 
 struct shoal_bytes shoal_unset_text(void)
 {
-    static char unset[1]; /* not const, so that no linker merges it with "" */
+    static const char unset[1] = {0}; /* a literal could share its address with any "" */
 
     return shoal_view(unset, 0);
 }
