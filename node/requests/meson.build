@@ -49,6 +49,7 @@ requests_lib = static_library('requests',
   'types/typed_write.c',
   'write_answers.c',
   'write_back.c',
+  'write_lines.c',
   'write_quorum.c',
   'writing.c',
   dependencies: [replica_dep, clients_dep, overload_dep])

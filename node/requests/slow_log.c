@@ -10,10 +10,10 @@ enum { ASKED_SIZE_MAX = 1024 };
 static const char *stage_text(const struct request *request)
 {
     static const char *const names[] = {
-        [REQUEST_QUEUED] = "queued",          [REQUEST_FORWARDED] = "forwarded",
-        [REQUEST_READING] = "reading",        [REQUEST_WRITING] = "local-write",
-        [REQUEST_PROPOSING] = "proposing",    [REQUEST_RIDING] = "local-write",
-        [REQUEST_WRITING_BACK] = "write-back"};
+        [REQUEST_QUEUED] = "queued",           [REQUEST_FORWARDED] = "forwarded",
+        [REQUEST_READING] = "reading",         [REQUEST_WRITING] = "local-write",
+        [REQUEST_PROPOSING] = "proposing",     [REQUEST_RIDING] = "local-write",
+        [REQUEST_WRITING_BACK] = "write-back", [REQUEST_IN_LINE] = "queued"};
 
     return request->writing.started ? "writing"
                                     : names[request->paused ? REQUEST_QUEUED : request->stage];

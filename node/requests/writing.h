@@ -16,6 +16,8 @@ enum request_next writing_own_copy(struct requests *requests, struct request *re
                                    const struct store_record *record);
 enum request_next writing_step(struct requests *requests, struct request *request,
                                struct write_event *event);
+/* If a read or the wait for the key has taken the first half of the timeout, halves the rest. */
+void writing_renew_half(struct requests *requests, struct request *request);
 /* Locks and reads this node's copy. */
 enum request_next writing_lock(struct requests *requests, struct request *request);
 /* Prepares request->write_quorum, with the nodes that are believed down at this moment. */
@@ -55,6 +57,15 @@ bool change_find_attempt(struct requests *requests, struct request *request,
  * value, type, expiry and VERSION_DELETED. */
 void change_add_version(struct requests *requests, struct request *request,
                         struct object_change *change, struct version *version);
+
+/* write_lines.c. Returns whether the write may begin. If not, it is started again in its turn. */
+MUST_CHECK bool write_lines_enter(struct requests *requests, struct request *request);
+/* Like writing_lock, for a write that has read. If it has a place, it first waits for its turn. */
+enum request_next write_lines_lock(struct requests *requests, struct request *request);
+/* Gives up the request's place, if it has one, and resumes the writes whose turn has come. */
+void write_lines_leave(struct requests *requests, struct request *request);
+enum request_next write_lines_fail_late(struct requests *requests, struct request *request);
+void write_lines_fini(struct requests *requests);
 
 /* write_answers.c: answers a write to a key that has no record and gets none. */
 void writing_answer_nothing_stored(struct requests *requests, struct request *request);

@@ -608,6 +608,82 @@ static void test_only_items_that_expire_need_a_read(void **state)
     assert_string_equal(code(f, set_field(f, 0, "admin", 0)), "");
 }
 
+static void set_ttl(struct fixture *f, uint64_t ttl_ms)
+{
+    f->options.set |= RPC_OPTION_TTL_MS;
+    f->options.ttl_ms = ttl_ms;
+}
+
+static void test_writes_keep_their_order_behind_a_change_that_reads(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    const char *const elements[] = {"a", "b", "c", "d"};
+    const uint32_t first = f->rig.requests + 1;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(elements); i++) {
+        set_ttl(f, i % 2 ? 0 : 60000);
+        (void)send_change(f, 0, "k", "add", elements[i], 0);
+    }
+    (void)end_turn(f, 0, 0);
+    for (unsigned i = 0; i < ARRAY_SIZE(elements); i++)
+        assert_int_equal(number(f, first + i, "size"), i + 1);
+
+    set_ttl(f, 60000);
+    (void)send_change(f, 0, "k", "add", "e", 0);
+    rpc_options_default(&f->options);
+    assert_int_equal(number(f, change_set(f, 0, "remove", "e"), "size"), 4);
+    set_ttl(f, 60000);
+    assert_int_equal(number(f, change_set(f, 0, "add", "a"), "size"), 4);
+    (void)send_change(f, 0, "k", "add", "f", 0);
+    assert_string_equal(code(f, end_turn(f, 0, node_rig_delete(&f->rig, 0, "k", NULL))), "");
+    assert_int_equal(number(f, change_set(f, 0, "add", "g"), "size"), 1);
+}
+
+static bool loses_reads_of_first(void *context, unsigned from, unsigned to,
+                                 const struct message *message)
+{
+    return from != 0 || loses_reads(context, from, to, message);
+}
+
+static void test_a_read_that_hangs_holds_only_later_writes_and_only_for_their_time(void **state)
+{
+    struct fixture *f = begin(state, 3);
+    uint32_t hanging, patient, hasty, increment, removal;
+
+    f->rig.filter = loses_reads_of_first;
+    hanging = set_field(f, 0, "trial", 60000);
+    f->rig.filter = NULL;
+    patient = set_field(f, 0, "paid", 120000); /* Its own read succeeds. */
+    f->rig.filter = loses_reads_of_first;
+    f->options.set |= RPC_OPTION_TIMEOUT_MS;
+    f->options.timeout_ms = 100;
+    hasty = set_field(f, 0, "hasty", 0);
+    node_rig_run(&f->rig, 100);
+    assert_string_equal(code(f, hasty), "timeout");
+    assert_int_equal(number(f, hasty, "may_apply"), 0);
+
+    rpc_options_default(&f->options);
+    change_map(f, "add", "visits", text(""));
+    assert_string_equal(code(f, f->rig.requests), "");
+    assert_string_equal(code(f, get(f, 0)), "");
+    set_quorum(f, RPC_OPTION_W, 3);
+    assert_string_equal(code(f, set_field(f, 1, "other", 60000)), "");
+
+    rpc_options_default(&f->options);
+    change_map(f, "remove", "visits", text(""));
+    removal = f->rig.requests;
+    change_map(f, "add", "visits", text(""));
+    increment = f->rig.requests;
+    assert_null(node_rig_code(&f->rig, increment));
+    assert_null(node_rig_code(&f->rig, patient));
+    f->rig.filter = NULL;
+    node_rig_run(&f->rig, TIMEOUT_MS_DEFAULT);
+    assert_non_null(node_rig_code(&f->rig, hanging));
+    assert_string_equal(code(f, patient), "");
+    assert_string_equal(code(f, removal), "");
+    assert_string_equal(code(f, increment), "");
+}
+
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
 int main(void)
@@ -633,6 +709,8 @@ int main(void)
         TEST(test_of_concurrent_values_the_one_that_lives_longest_is_shown),
         TEST(test_a_remove_beside_an_item_that_expires_keeps_its_sloppy_quorum),
         TEST(test_only_items_that_expire_need_a_read),
+        TEST(test_writes_keep_their_order_behind_a_change_that_reads),
+        TEST(test_a_read_that_hangs_holds_only_later_writes_and_only_for_their_time),
     };
 
     return hash_start() < 0 ? 1 : cmocka_run_group_tests(tests, NULL, NULL);
