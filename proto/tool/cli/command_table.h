@@ -171,7 +171,7 @@ COMMAND(INDEX, tool_index, 0, "index", "[BUCKET [FIELD...]]", 0, MANY, "drop sec
     "of the node that you name. It counts the values that queries may miss: those\n"
     "without a term, which are no JSON object or have an object or an unmarked array in\n"
     "a field. Values with too many terms have an array of more than 1,000 elements, and\n"
-    "make queries slower.\n"
+    "the more bytes they have, the slower queries get.\n"
     "A sample of the values shows which types each field has, and how many lack it.\n"
     "The state is ready, building or memory_full, or unknown if a member is silent.\n"
     "Exit code 0: done; 1: --drop has found no such index; 2: error.\n")

@@ -144,7 +144,7 @@ static void print_advice(const json_t *row)
     if (json_get_number(row, "too_many_terms") > 0) {
         begin_advice(row);
         puts(" has values with too many terms.\nQueries must read each array of more than 1,000 "
-             "elements, so split such values if there are many.");
+             "elements, and slow down with the bytes of these values. Split the large ones.");
     }
 }
 

@@ -295,6 +295,80 @@ static void test_malformed_fields_are_refused(void **state)
     }
 }
 
+static bool has(const char *array, const char *element)
+{
+    CLEANUP(buffer_fini) struct buffer fields = {0};
+    CLEANUP(buffer_fini) struct buffer terms = {0};
+    struct term scalar = {0};
+    char value[256];
+
+    assert_null(encode("a[]", &fields));
+    (void)snprintf(value, sizeof(value), "{\"a\":[%s]}", array);
+    (void)term_add_scalar(&scalar, bytes_of_string(element));
+    terms_of_value_with(buffer_bytes(&fields), term_bytes(&scalar), bytes_of_string(value), &terms);
+    return terms.size > 0;
+}
+
+#define LONG(end) ("\"0123456789012345678901234567890123456789012345678901234567890123" end "\"")
+
+static void test_an_element_is_found_however_it_is_spelt(void **state)
+{
+    static const char *const spellings[] = {"\"ab\"",
+                                            "\"a\\u0062\"",
+                                            "\"\\u00e8\",\"\\u0061b\"",
+                                            "\"\"",
+                                            "\"a/\"",
+                                            "\"a\\/\"",
+                                            "\"\xc3\xa9\"",
+                                            "\"\\u00e9\"",
+                                            "\"\\n\"",
+                                            "\"\n\"",
+                                            "\"\\\"\"",
+                                            "\"\\\\\"",
+                                            "\"\\u0000\"",
+                                            "\"\x01\"",
+                                            "\"\\u0001\"",
+                                            "\"\x7f\"",
+                                            "\"\\u007F\"",
+                                            LONG(""),
+                                            LONG("x"),
+                                            LONG("\\n"),
+                                            "120",
+                                            "-120",
+                                            "1200,120",
+                                            "120.0",
+                                            "12e1",
+                                            "12E1",
+                                            "1.2e+2",
+                                            "119.99999999999999999999",
+                                            "0",
+                                            "-0",
+                                            "0.5",
+                                            "5e-1",
+                                            "9007199254740993",
+                                            "-9007199254740993",
+                                            "9223372036854775807",
+                                            "-9223372036854775808",
+                                            "18446744073709551615",
+                                            "18446744073709551616",
+                                            "18446744073709551617",
+                                            "true",
+                                            "null"};
+
+    (void)state;
+    for (unsigned i = 0; i < ARRAY_SIZE(spellings); i++) {
+        const char *comma = strchr(spellings[i], ',');
+
+        for (unsigned j = 0; j < ARRAY_SIZE(spellings); j++) {
+            if (!strchr(spellings[j], ',')) {
+                assert_int_equal(has(spellings[i], spellings[j]),
+                                 compare_scalars(comma ? comma + 1 : spellings[i], spellings[j]) ==
+                                     0);
+            }
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -305,6 +379,7 @@ int main(void)
         cmocka_unit_test(test_a_name_is_found_however_it_is_escaped),
         cmocka_unit_test(test_the_escaped_names_of_other_members_are_not_decoded),
         cmocka_unit_test(test_a_marked_field_has_a_term_for_each_element),
+        cmocka_unit_test(test_an_element_is_found_however_it_is_spelt),
         cmocka_unit_test(test_what_no_query_matches_leaves_a_remark),
         cmocka_unit_test(test_no_value_takes_more_than_linear_time),
         cmocka_unit_test(test_a_field_has_one_normal_form),
