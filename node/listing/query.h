@@ -23,11 +23,12 @@ struct query {
     struct buffer places;
     struct map shown; /* by the digest of a key: how the page has shown it */
 
-    size_t equalities_size; /* of the scalars with which all its entries begin */
-    bool is_ordered;        /* it has `order_by`, whose scalar comes next */
-    bool is_misordered;     /* the page has met strings that the index cannot sort */
-    /* The page's last entry up to the end of its long string, while a later entry may still belong
-     * before it. Otherwise it is empty. */
+    size_t equalities_size;      /* of the scalars with which all its entries begin */
+    bool is_ordered;             /* it has `order_by`, whose scalar comes next */
+    bool is_misordered;          /* the page has met strings that the index cannot sort */
+    struct buffer misordered[2]; /* the keys of the first two of those */
+    /* The page's last entry, while a later one may still belong before it. Otherwise it is empty.
+     */
     struct buffer unproven;
     bool is_proving; /* the page is complete, and its rounds only search for such an entry */
 };
@@ -39,14 +40,14 @@ struct query *query_plan(const struct indexes *indexes, struct bytes bucket,
                          struct rpc_refusal *ret_refusal);
 void query_free(struct query *query);
 
-/* query_order.c. Whether the entries have different strings that the index cannot sort. */
-bool query_cannot_order(const struct query *query, struct bytes a, struct bytes b);
+/* query_order.c. Sets `is_misordered` if the entries have strings that the index cannot sort. */
+void query_check_pair(struct query *query, struct bytes a, struct bytes b);
 /* Sets `is_misordered` and `unproven` from the page's entries. `has_ended`: no others are left. */
 void query_check_order(struct query *query, bool has_ended);
 /* The range of the later entries that may belong before `unproven`. */
 void query_rest_of_family(const struct query *query, bool reverse, struct term *ret_low,
                           struct term *ret_high);
-void query_refuse_order(struct rpc_refusal *why);
+void query_refuse_order(const struct query *query, struct rpc_refusal *why);
 
 /* Whether the page's entries may be sent. `query` is NULL if the page is no query. */
 static inline bool query_is_in_order(const struct query *query)

@@ -240,10 +240,8 @@ struct bytes query_take_proof(struct listing *listing, struct page *page, struct
     const unsigned settled = cut_at_doubt(page, &part);
 
     find_matches(listing, page, &part, settled, &matches);
-    for (unsigned i = 0; i < matches.count; i++) {
-        query->is_misordered |=
-            query_cannot_order(query, buffer_bytes(&query->unproven), matches.at[i].place);
-    }
+    for (unsigned i = 0; i < matches.count; i++)
+        query_check_pair(query, buffer_bytes(&query->unproven), matches.at[i].place);
     return part.last;
 }
 

@@ -249,6 +249,8 @@ void query_free(struct query *query)
     buffer_fini(&query->high);
     buffer_fini(&query->start);
     buffer_fini(&query->places);
+    buffer_fini(&query->misordered[0]);
+    buffer_fini(&query->misordered[1]);
     buffer_fini(&query->unproven);
     map_fini(&query->shown);
     mem_free(query);

@@ -118,8 +118,10 @@ def test_long_strings_come_in_order_or_the_page_fails(cluster, registers):
 
     store(a, {'late': {'owner': 'ann', 'path': folder + '0'}}, registers)
     for limit, reverse in itertools.product((2, 3, 100), (False, True)):
-        refused('bad_request', 'first 64 bytes',
-                lambda: page(b, 'b', query, registers=registers, limit=limit, reverse=reverse))
+        error = refused('bad_request', 'first 64 bytes',
+                        lambda: page(b, 'b', query, registers=registers, limit=limit, reverse=reverse))
+        assert "'late'" in error.message and "'k" in error.message, error
+        assert error.details['reason'] == 'long_strings'
     assert len(page(b, 'b', query, registers=registers, limit=1)['entries']) == 1
     assert keys(b, 'b', {**query, 'at_least': 'y'}, registers=registers) == ['z']
     assert len(keys(b, 'b', {'where': {'owner': 'ann'}}, registers=registers, limit=7)) == 43
@@ -130,6 +132,11 @@ def test_long_strings_come_in_order_or_the_page_fails(cluster, registers):
     refused('bad_request', 'first 64 bytes',
             lambda: [page(b, 'b', query, registers=registers, cursor=cursor, reverse=reverse)
                      for reverse in (False, True)])
+
+    store(a, {f'{folder}{end}\n{folder}': {'owner': 'eve', 'path': folder + end} for end in '12'}, registers)
+    error = refused('bad_request', 'sort the results yourself',
+                    lambda: page(b, 'b', {**query, 'where': {'owner': 'eve'}}, registers=registers))
+    assert all(f"'...{'x' * 12}{end}?x" in error.message for end in '12'), error
 
 
 def test_a_busy_key_stays_on_its_page(cluster):
