@@ -10,7 +10,6 @@ output=$1 proto=$2
 shift 2
 rm -f "$output"
 $LINK -r -nostdlib -o "$output.o" -Wl,--build-id=none,--whole-archive "$@" -Wl,--no-whole-archive "$proto"
-# A program may have a group of the same name, for -fexceptions. Ours must then not be discarded.
-objcopy --remove-section=.group --localize-hidden "$output.o"
+objcopy --localize-hidden "$output.o"
 ar rcs "$output" "$output.o"
 rm -f "$output.o"

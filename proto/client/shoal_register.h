@@ -119,8 +119,8 @@ struct shoal_modifier {
     /* Decides what becomes of the register, and may be called several times. For a put it sets
      * `ret_value`, whose bytes must live until its next call or the end of shoal_register_modify.
      * If it does not, the call returns SHOAL_E_ARGUMENT. A write of this register that it makes
-     * through the same handle returns SHOAL_E_OWN_WRITE. It may throw a C++ exception. If it
-     * leaves by longjmp, such writes stay refused for `timeout_ms`, and `old` is never freed. */
+     * through the same handle returns SHOAL_E_OWN_WRITE. If it leaves by a C++
+     * exception or longjmp, such writes stay refused for `timeout_ms`, and `old` is never freed. */
     enum shoal_change (*decide)(void *context, const struct shoal_register *old,
                                 struct shoal_bytes *ret_value);
     void *context;

@@ -276,21 +276,17 @@ static struct deciding *mark_deciding(struct shoal *shoal,
     return mark;
 }
 
-static void unmark_deciding(struct deciding **mark)
-{
-    (*mark)->until_us = 0;
-}
-
 /* Calls `decide`, and checks that its change loses nothing by accident. */
 static int decide(struct shoal *shoal, const struct shoal_modifier *modifier,
                   const struct shoal_register *old, struct shoal_register_request *write,
                   enum shoal_change *ret_change)
 {
     static const char not_set;
-    [[maybe_unused]] CLEANUP(unmark_deciding) struct deciding *mark = mark_deciding(shoal, write);
+    struct deciding *mark = mark_deciding(shoal, write);
 
     write->value = shoal_view(&not_set, 0);
     *ret_change = modifier->decide(modifier->context, old, &write->value);
+    mark->until_us = 0;
     if (*ret_change != SHOAL_CHANGE_PUT)
         return (unsigned)*ret_change > SHOAL_CHANGE_DELETE ? SHOAL_E_ARGUMENT : 0;
     if ((const void *)write->value.data == &not_set)

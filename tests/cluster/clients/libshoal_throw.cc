@@ -47,12 +47,15 @@ int main(int, char **arguments)
     config.node_count = 1;
     if (shoal_open(&config, &shoal))
         return 1;
-    leave_modify(shoal, {leave, nullptr, 0, 60000});
-    if (put(shoal, "k"))
-        return 2;
-    leave_modify(shoal, {leave, shoal, 0, 2000});
-    if (put(shoal, "other"))
-        return 3;
-    sleep(2);
-    _exit(put(shoal, "k") ? 4 : 0); // without a check for leaks, because the jump has left one
+    for (int jumps = 0; jumps < 2; jumps++) {
+        leave_modify(shoal, {leave, jumps ? shoal : nullptr, 0, 1000});
+        if (put(shoal, "other"))
+            _exit(2);
+        int r;
+        while ((r = put(shoal, "k")) == SHOAL_E_OWN_WRITE) // until the call's timeout has passed
+            usleep(10000);
+        if (r)
+            _exit(3);
+    }
+    _exit(0); // without a check for leaks, because leaving has caused some
 }

@@ -104,13 +104,12 @@ def test_the_api_is_exported_and_nothing_else():
 
 @without_coverage
 def test_the_library_has_no_state_of_its_own():
-    """The table of lookups is used only after shoal_allow_threads. DW.ref is the compiler's pointer to its
-    handler of exceptions, which only the loader writes."""
+    """The table of lookups is used only after shoal_allow_threads."""
     listed = run_program('nm', '-f', 'sysv', installed().libraries / 'libshoal.a').stdout
     rows = [[cell.strip() for cell in line.split('|')] for line in listed.splitlines()]
     found = [row[0] for row in rows if len(row) == 7 and not is_of_sanitizer(row[0]) and
              re.match(r'\.t?(data|bss)(?!\.rel\.ro)|\*COM\*', row[6])]
-    assert len(rows) > 100 and [name for name in found if not name.startswith('DW.ref.')] == ['lookups']
+    assert len(rows) > 100 and found == ['lookups'], found
 
 
 def test_what_is_installed_is_complete():
