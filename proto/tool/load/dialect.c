@@ -319,7 +319,7 @@ static bool is_from_redis(struct bytes sample, bool binary)
 /* Other encodings, such as WINDOWS-1252, would convert UTF-16 without a fault, but to nonsense. */
 static bool allows_nul(const char *encoding)
 {
-    return encoding && (strcasecmp(encoding, "UTF-8") == 0 || strcasecmp(encoding, "bytes") == 0);
+    return encoding && (strncasecmp(encoding, "UTF", 3) == 0 || strcasecmp(encoding, "bytes") == 0);
 }
 
 /* Returns why the file cannot be loaded as text, or NULL. UTF-16 without a byte order mark can pass

@@ -209,10 +209,12 @@ static void take_unquoted(struct rows *rows, struct bytes line)
     const unsigned long key = rows->dialect.column;
 
     row->empty = false;
-    if (row->columns == 0 || row->columns < key)
+    if (row->columns == 0) {
         split_again(rows, line);
-    else
+    } else {
+        row->hides_key = row->columns < key; /* The quotes may enclose delimiters. */
         row->used = row->columns = count_plain_cells(line, rows->dialect.delimiter);
+    }
     if (key > 1 && row->hides_key)
         set_problem(row, explain_quote(&rows->dialect, "a misplaced quote hides the key").text);
 }

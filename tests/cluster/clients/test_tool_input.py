@@ -305,7 +305,7 @@ def test_each_advice_of_load_leads_to_the_right_keys(cluster):
             ('a.csv', '"a,1\nb,x;2\nc,3\n', '', ['"a|b|c']),
             ('a.csv', 'a\n"b\nc\n', '--json', ['"b|a|c']),
             ('a.csv', 'id\na\n"b\n', '--header', ['"b|a']),
-            ('a.csv', '1,5" nail,"a"\n2,x;y,b\n', '--key 3 --json', ['"a"|b']),
+            ('a.csv', '1,5" nail,a\n2,x;y,b\n', '--key 3 --json', ['a|b']),
             ('a', 'a,1\n"b",x;2\nc,3\n', '', ['a|b|c', '"b",x;2|a,1|c,3', '"b"|a|c']),
             ('a', 'a\t1\nb\tx;2\nc\t3\n', '', ['a|b|c', 'a\t1|b\tx;2|c\t3', 'a|b|c']),
             ('a', 'a 1\nb 2\n', '', ['a|b', 'a 1|b 2']),

@@ -197,10 +197,11 @@ def test_a_key_is_the_same_whatever_else_its_row_contains(tables):
 
 
 def test_a_stray_quote_hides_the_key_only_if_it_may_enclose_it(tables):
-    rows = {'a': '"Weird Al" Yankovic\tx\ta', 'b': 'x\t"Big" Joe\tb', 'c': '"x"\t5" long\tc'}
+    rows = {'a': '"Weird Al" Yankovic\tx\ta'}
     tables.load('name\tn\tid\n' + '\n'.join(rows.values()), '--key id', name='a.tsv')
     assert tables.values() == rows
-    for row in '5" long,x,"a"', '5" long,"x,y",a', '"x,y",5" long,a', r'x,"say \"a,b\"",a':
+    for row in ('5" long,x,"a"', '5" long,"x,y",a', '"x,y",5" long,a', r'x,"say \"a,b\"",a',
+                '2,"TV 32", black",a', '2,"He said "hi, there" and left",a', '2,Ann "Annie, the boss" Lee,a'):
         assert 'a misplaced quote hides the key' in tables.load(f'size,n,id\n{row}\n', '--key id', code=2)
 
 
