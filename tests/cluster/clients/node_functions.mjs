@@ -98,6 +98,12 @@ async function numbers() {
   await db.bucket('deep', { codec: JSON }).registers.modify('k', (value) => value);
   equal(String((await db.registers.get('deep', 'k')).value), deep);
 
+  // A toJSON may depend on its place, and so break a cycle.
+  const [ann, bob] = [1, 2].map((id) => ({ id, toJSON(key) { return key ? id : { id, friend: this.friend }; } }));
+  [ann.friend, bob.friend] = [bob, ann];
+  await posts.registers.put('ann', ann);
+  equal(String((await db.registers.get('posts', 'ann')).value), '{"id":1,"friend":2}');
+
   BigInt.prototype.toJSON = function () { return String(this); };
   await posts.registers.modify('k', (post) => post);
   await posts.registers.put('count', 5n);

@@ -28,15 +28,16 @@ function mayBeRounded(value) {
 }
 
 /**
- * Whether `test` holds for a scalar that JSON.stringify would meet in `value`, which must have no cycle.
+ * Whether `test` holds for a scalar that JSON.stringify would meet in `value`, which must have no cycle. The result of
+ * a program's own `toJSON` can depend on its place, so that counts as a yes.
  * @param {unknown} value @param {(scalar: unknown) => boolean} test
  */
 function contains(value, test) {
   /** @type {any[]} */
   const waiting = [[value]];
   while (waiting.length > 0) {
-    let item = waiting.pop();
-    if (typeof item.toJSON === 'function' && !(item instanceof Date)) item = item.toJSON('');
+    const item = waiting.pop();
+    if (typeof item.toJSON === 'function' && item.toJSON !== Date.prototype.toJSON) return true;
     if (Array.isArray(item)) {
       for (let index = 0; index < item.length; index++) {
         const element = item[index];
