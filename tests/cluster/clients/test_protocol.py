@@ -64,8 +64,10 @@ def test_answers_have_the_keys_that_are_documented(cluster):
     check_keys('put', put)
     check_keys('list', call('list', 'b'), optional={'dropped', 'uncounted'})
     check_keys('list', call('drop', 'other'), optional={'entries'})
-    check_keys('get', call('get', 'b', 'k', {'explain': True}), optional={'siblings', 'sizes'})
-    check_keys('get', call('get', 'b', 'k', {'head': True}), optional={'values', 'explain'})
+    check_keys('get', call('get', 'b', 'k', {'explain': True, 'head': False}),
+               optional={'siblings', 'sizes', 'default_ttl_ms'})
+    check_keys('get', call('get', 'b', 'k', {'head': True}),
+               optional={'values', 'explain', 'ttls_ms', 'default_ttl_ms'})
     check_keys('put', call('delete', 'b', 'k'), optional={'values', 'explain', 'timestamp_us'})
 
 

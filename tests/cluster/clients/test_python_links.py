@@ -25,10 +25,10 @@ class Thread:
     def links(self):
         return {node.address: link for node, link in self.router._links.items()}
 
-    def pick(self, *owners, needs=''):
+    def pick(self, *owners, is_batch=False):
         """Returns the address that a put would be sent to."""
         request = shoal._request.Request(self.cluster, 'put', {}, 5000, self.router.now)
-        request.writes, request.needs = True, needs
+        request.writes, request.is_batch = True, is_batch
         link = self.router.pick(request, list(owners))
         return link and link.node.address
 
@@ -174,7 +174,7 @@ def test_a_quiet_thread_dials_owners_when_its_only_node_is_in_trouble(cluster, t
 
 def test_a_quiet_thread_dials_for_a_batch(cluster):
     thread = after_a_lost_greeting(cluster, 11)
-    assert thread.pick(A, needs='put_many') is None and A in thread.links
+    assert thread.pick(A, is_batch=True) is None and A in thread.links
 
 
 def test_a_quiet_thread_dials_when_it_has_lost_its_last_link(cluster):

@@ -114,12 +114,12 @@ def test_an_array_without_its_mark(cluster: Cluster) -> None:
 def test_values_are_found_once_they_are_stored_as_advised(cluster: Cluster) -> None:
     node = start(cluster, "'tags[]'", 'capital')
     node.call('put', 'b', 'long', json.dumps({'tags': list(range(1001))}))
-    assert found(node, where(tags=1000)) == found(node, where(capital='Lima')) == []
+    assert found(node, where(tags=1000)) == ['long'] and found(node, where(capital='Lima')) == []
     listed = run(node, 'index b').stdout
-    assert 'split such a value' in listed and 'whose fields hold no objects' in listed
+    assert 'Split the large ones' in listed and 'whose fields hold no objects' in listed
     assert 'store such ids as strings' in run(node, f'scan b {where(id=2 ** 64)}').stderr
-    node.call('put', 'b', 'advised', json.dumps({'tags': [1000], 'capital': 'Lima', 'id': str(2 ** 64)}))
-    for query in where(tags=1000), where(capital='Lima'), where(id=str(2 ** 64)):
+    node.call('put', 'b', 'advised', json.dumps({'capital': 'Lima', 'id': str(2 ** 64)}))
+    for query in where(capital='Lima'), where(id=str(2 ** 64)):
         assert found(node, query) == ['advised'], query
 
 

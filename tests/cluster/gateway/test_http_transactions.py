@@ -140,8 +140,8 @@ def test_the_tool_reads_files_as_editors_save_them(cluster: Cluster, tmp_path: p
     node, = cluster.start('a', n_max=1)
     text = json.dumps(body(item('é', add=1)), indent=1, ensure_ascii=False)
     path = tmp_path / 'commit.json'
-    forms = [text.encode('utf-8-sig'), text.replace('\n', '\r\n').encode('utf-16'), text.encode('utf-16-be'),
-             f'```json\n{text}\n```\n'.encode()]
+    forms = [text.encode('utf-8-sig'), text.replace('\n', '\r\n').encode('utf-16'),
+             f'\ufeff{text}'.encode('utf-16-be'), f'```json\n{text}\n```\n'.encode()]
     for form in forms:
         path.write_bytes(form)
         assert shoal('commit', path, '--node', node.address).returncode == 0, form
