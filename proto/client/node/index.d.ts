@@ -360,7 +360,8 @@ export interface Registers {
   modify(bucket: Data, key: Data, change: Change<Buffer, Data>, options?: RegisterModifyOptions): Promise<Register>;
   /**
    * Yields the registers of a bucket, or with `null` of all buckets, unsorted. It is not a snapshot. It reads most regions,
-   * and fails at a register that `get` could not read either.
+   * and fails at a register that `get` could not read either. To read only this region, pass `consistency: 'local_quorum'`.
+   * To accept a guess, pass `r: 1`.
    * @returns Entries with `key` and `version`. They have a `value` only with the option `values`.
    * @throws {@link ShoalError} as for `get`, while you iterate.
    */

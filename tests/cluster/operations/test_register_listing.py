@@ -5,14 +5,22 @@ import shutil
 import time
 
 from harness.admin import ask, metrics, start_with_admin
+from harness.client_rules import CLIENTS, execute
 from harness.cluster import refused, wait_until, wait_whole
 from harness.exports import HOUR_MS, contents, imported, pages, tool
 from harness.loops import add_with_loops
 from harness.proxy import Proxy
+from harness.python_client import shoal
 from harness.tokens import needs, start_with_tokens
 
 LONGEST = b'\xff' * 255, b'\0' * 1024
 HIGH = 1 << 40  # a version that a new cluster is far from
+NODE_JS_LIST = """
+import { Client } from './lib/client.js';
+const db = new Client(process.argv[1]);
+for await (const { key } of db.bucket('b').registers.list(JSON.parse(process.argv[2]))) console.log(`${key}`);
+await db.close();
+"""
 
 
 def with_registers(nodes):
@@ -110,6 +118,11 @@ def test_registers_that_cannot_be_settled_stop_a_listing_but_no_export(cluster):
     exported = tool(c, 'export', 'b', '--retry-seconds', '0', code=2)
     assert listed.stdout == '' and 'too few owners vote' in listed.stderr, listed
     assert sorted(tool(c, 'list', 'b', '--registers', '--r', '1').stdout.split()) == names
+    for options in {'r': 1}, {'consistency': 'one'}:
+        with shoal.Client(c.address) as db:
+            assert sorted(entry.key.decode() for entry in db.bucket('b').registers.list(**options)) == names
+        assert sorted(execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS_LIST, c.address,
+                              json.dumps(options)).split()) == names
     for name in names:
         assert f'"b" "{name}": unsettled' in exported.stderr
     assert 'the 3 registers named above' in exported.stderr

@@ -384,10 +384,10 @@ export type RegisterDeleteManyOptions = Pick<RegisterWriteOptions, 'ifExists' | 
 export type RegisterPuts<Input = Data> = Iterable<readonly [Data, Input] | readonly [Data, Input, number]>;
 /** Keys, perhaps with a version, which is that key's `ifMatch`. */
 export type RegisterDeletes = Iterable<Data | readonly [Data, number]>;
-/** Which registers a listing yields. It takes no level, and reads a majority of the owners. */
-export type RegisterListOptions = Omit<ListOptions, 'consistency' | 'r' | 'returnBody'>;
+/** Which registers a listing yields. The level of a client or a handle does not apply. */
+export type RegisterListOptions = Omit<ListOptions, 'returnBody'>;
 /** Which registers a drop deletes. To drop all of the bucket, leave `prefix` out; an empty or undefined one is refused. */
-export type RegisterDropOptions = Omit<RegisterListOptions, 'values' | 'limit'>;
+export type RegisterDropOptions = Omit<RegisterListOptions, 'values' | 'limit' | 'consistency' | 'r'>;
 
 /** Gets null for an absent register, and returns null to delete. */
 export type Change<Value, Input> = (value: Value | null) => Input | null | Promise<Input | null>;

@@ -171,7 +171,7 @@ export class BucketRegisters {
     const [own, defaults] = [literal(KNOWN[method], options), defaultsFor(method, this.#defaults)];
     if (method === 'register_scan') checkCodec(this.#codec, own);
     if (own.keepTtl && method !== 'register_modify') delete defaults.ttlMs;
-    // A handle's level and quorums are meant for its plain keys, and must not weaken a scan of registers.
+    // A handle's level and quorums are meant for its plain keys, and must not weaken a read of registers.
     delete defaults.consistency;
     delete defaults.r;
     return { ...own, ...defaults, ...given(own) };
