@@ -15,6 +15,8 @@ enum { WORKERS = 4, WAIT_MS_MAX = 100, PAUSE_MS_MAX = 10000, PROGRESS_BYTES = 1 
 /* A cut between regions leaves many intents, and the get of each would take a second to fail. */
 enum { CUT_OFF_US = 10 * 1000 * 1000 };
 
+enum { SHORT_GET_MS = 1000 }; /* the timeout of a get once another has failed for good */
+
 struct worker {
     struct diff *diff; /* NULL while the worker has no part */
     bool asking;
@@ -102,19 +104,25 @@ static void name_unsaved(struct run *run, const struct backup_entry *entry,
     }
 }
 
+static uint32_t timeout_of_get(const struct run *run)
+{
+    const uint32_t given_ms = run->tool->arguments.options.timeout_ms;
+
+    return given_ms == 0 && run->lacks_registers ? SHORT_GET_MS : given_ms;
+}
+
 /* Reads a register whose replicas differ, and replaces its record with the result. The newest
  * replica may hold a write that never takes effect, and only a get decides that. A region that is
  * cut off from the others cannot decide, and saves the replica that it has. If the cluster
  * uses transactions, the watch tries again after the pass.
  *
  * The get has to write, so it fails while the disks are full. The register is then left out like a
- * damaged key. Further registers get a single attempt, or each would take all of
- * --retry-seconds. */
+ * damaged key. Further registers get a single short attempt, or each would take all of
+ * --retry-seconds. A --timeout-ms that was given still holds. */
 static bool settle_register(struct run *run, const struct backup_entry *entry,
                             struct changes_record *record, struct buffer *packed)
 {
-    const struct shoal_register_options options = {.timeout_ms =
-                                                       run->tool->arguments.options.timeout_ms};
+    const struct shoal_register_options options = {.timeout_ms = timeout_of_get(run)};
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     int r;
 
