@@ -31,10 +31,9 @@ process.env.SHOALD = process.argv[1];
 const cluster = await throwaway();
 try {
   await cluster.clear();
-} catch (error) {
-  console.log(error.message);
+} finally {
+  await cluster.stop();
 }
-await cluster.stop();
 """
 
 
@@ -101,14 +100,11 @@ def leave_undecided(nodes, disks, names):
 
 
 def clear(language, program):
-    """Returns the message of the error, if the fixture has one."""
     if language == 'node':
-        return execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS_CLEAR, str(program))
-    with importlib.import_module('shoal.testing').Throwaway() as throwaway:
-        try:
-            return throwaway.clear()
-        except shoal.ShoalError as error:
-            return str(error)
+        execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', NODE_JS_CLEAR, str(program))
+    else:
+        with importlib.import_module('shoal.testing').Throwaway() as throwaway:
+            throwaway.clear()
 
 
 @pytest.mark.parametrize('language', ['python', 'node'])
@@ -138,11 +134,7 @@ def test_only_listings_stop_at_registers_that_full_disks_leave_undecided(cluster
         program.write_text(f'#!/bin/sh\necho {a.address}\nexec cat >/dev/null\n')
         program.chmod(0o700)
         monkeypatch.setenv('SHOALD', str(program))
-        # A drop that has not heard a sees only the old versions. Its deletes then lose, and time out.
-        for _ in range(5):
-            if not (failure := clear(language, program)):
-                break
-            assert 'the page needs a get' not in failure
+        clear(language, program)
         assert tool(a, 'list', 'b', '--registers', *at_a).stdout == ''
 
 
