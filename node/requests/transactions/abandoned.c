@@ -12,9 +12,9 @@ enum { UNDECIDED_SHOWN_MS = 15000 }; /* how long the status shows that an `ask` 
 
 /* Returns NULL if this loop is helping that attempt already, or if a name is malformed. `found_in`
  * is the register that has led to it, and `guests` is a list as in a decision. */
-static struct transaction *helper_new(struct requests *requests, struct bytes found_in,
-                                      const struct request_id *attempt, struct bytes home,
-                                      struct bytes guests)
+static struct transaction *helper_new(struct requests *requests, enum transaction_role role,
+                                      struct bytes found_in, const struct request_id *attempt,
+                                      struct bytes home, struct bytes guests)
 {
     const uint64_t key =
         map_key(digest64(found_in) ^ digest64(bytes_of(attempt->bytes, REQUEST_ID_SIZE)));
@@ -28,7 +28,7 @@ static struct transaction *helper_new(struct requests *requests, struct bytes fo
         return NULL;
     while (guest_next(&reader, &name, &version))
         count++;
-    txn = transaction_new(requests, count, guests.size + home.size);
+    txn = transaction_new(requests, role, count, guests.size + home.size);
     txn->helper_key = key;
     txn->base.attempt = *attempt;
     map_set(&requests->transactions.helpers, key, txn);
@@ -46,14 +46,14 @@ static struct transaction *helper_new(struct requests *requests, struct bytes fo
     return txn;
 }
 
-/* This helper knows only one guest, and leaves it unwritten, so it does not forget the decision. */
 void transactions_resolve(struct requests *requests, struct bytes name, const struct intent *intent)
 {
     CLEANUP(buffer_fini) struct buffer guest = {0};
     struct transaction *txn;
 
     guest_append(&guest, name, 0);
-    txn = helper_new(requests, name, &intent->attempt, intent->home, buffer_bytes(&guest));
+    txn = helper_new(requests, ROLE_ASKER, name, &intent->attempt, intent->home,
+                     buffer_bytes(&guest));
     if (!txn)
         return;
     requests->env->counters.transaction_asks++;
@@ -82,13 +82,11 @@ void abandoned_note_undecided(struct requests *requests, const struct transactio
 static void finish(struct requests *requests, struct bytes home, const struct decision *decision)
 {
     struct transaction *txn =
-        helper_new(requests, home, &decision->attempt, home, decision->guests);
+        helper_new(requests, ROLE_FINISHER, home, &decision->attempt, home, decision->guests);
 
     if (!txn)
         return;
-    for (struct transaction_item *guest = txn->items; guest < home_of(txn); guest++)
-        guest->asked.write.action = REGISTER_PUT; /* a decision lists only written guests */
-    txn->committed = true;
+    txn->outcome = OUTCOME_COMMITTED;
     phases_begin_unlocks(requests, txn);
     phases_advance(requests, txn);
 }
@@ -112,8 +110,8 @@ void transactions_sweep(struct requests *requests)
     uint64_t version;
 
     while (requests->env->phase == NODE_SERVING && guest_next(&reader, &name, &version)) {
-        struct transaction *txn =
-            helper_new(requests, name, &(struct request_id){0}, name, bytes_of(NULL, 0));
+        struct transaction *txn = helper_new(requests, ROLE_LOOKER, name, &(struct request_id){0},
+                                             name, bytes_of(NULL, 0));
 
         if (!txn)
             continue;

@@ -69,7 +69,8 @@ static void take_turn(void *owner, struct ticket *ticket, bool in_time)
 static void enter_window(struct requests *requests, struct transaction *txn,
                          const struct client *client)
 {
-    const enum window_track track = txn->reads ? window_track_of_reads(requests->env) : TRACK_MAIN;
+    const enum window_track track =
+        is_snapshot(txn) ? window_track_of_reads(requests->env) : TRACK_MAIN;
     const uint32_t timeout_ms = txn->request.options.timeout_ms;
 
     if (queue_is_open(requests->queue, track, txn->deadline_ms, timeout_ms)) {
@@ -80,7 +81,7 @@ static void enter_window(struct requests *requests, struct transaction *txn,
     txn->ticket = (struct ticket){.deadline_ms = txn->deadline_ms,
                                   .timeout_ms = timeout_ms,
                                   .weight = weight_of(txn),
-                                  .writes = !txn->reads,
+                                  .writes = !is_snapshot(txn),
                                   .track = track,
                                   .turn = take_turn,
                                   .owner = requests};
@@ -109,7 +110,7 @@ void transaction_leave_window(struct requests *requests, struct transaction *txn
 
 static bool is_held(const struct requests *requests, const struct transaction *txn)
 {
-    for (unsigned i = 0; !txn->reads && i < txn->count; i++) {
+    for (unsigned i = 0; !is_snapshot(txn) && i < txn->count; i++) {
         if (holds_cover(requests->transactions.holds, requests->env->now_ms,
                         txn->items[i].asked.bucket))
             return true;
@@ -259,7 +260,8 @@ static uint64_t charge_of(const struct env *env, const struct transaction *txn,
                           const struct client *client)
 {
     const uint64_t steps = txn->block.size + txn->count * sizeof(struct request);
-    const uint64_t all = txn->block.size + 2 * steps + (txn->reads ? client->expected[false] : 0);
+    const uint64_t all =
+        txn->block.size + 2 * steps + (is_snapshot(txn) ? client->expected[false] : 0);
 
     if (2 * all > inflight_share(&env->config, INFLIGHT_TRANSACTIONS))
         return all;
@@ -290,7 +292,7 @@ static void set_deadline(const struct env *env, struct transaction *txn, uint64_
     txn->deadline_ms = env->now_ms + options->timeout_ms;
     if (options->deadline_ms)
         txn->deadline_ms = MIN(txn->deadline_ms, options->deadline_ms);
-    else if (!txn->reads)
+    else if (!is_snapshot(txn))
         txn->deadline_ms -= MIN(waited_ms, (uint64_t)options->timeout_ms);
     txn->excused = blame_options_are_hasty(options, env->now_ms - MIN(env->now_ms, waited_ms));
 }
@@ -308,10 +310,11 @@ void transactions_begin(struct requests *requests, struct client *client,
         requests_refuse(requests, client->id, decoded, why.error, why.message);
         return;
     }
-    txn = transaction_new(requests, count, items.rest.size);
+    txn = transaction_new(requests,
+                          decoded->method == RPC_REGISTER_SNAPSHOT ? ROLE_SNAPSHOT : ROLE_COMMIT,
+                          count, items.rest.size);
     txn->request = *decoded;
     txn->request.value = bytes_of(NULL, 0); /* it points into the client's message */
-    txn->reads = rpc_methods[decoded->method].role == AUTH_READ;
     buffer_append(&txn->block, items.rest.data, items.rest.size);
     if (take_items(requests->env, txn, &why, &faulty) != 0) {
         request_refuse_item(requests, client->id, decoded, &why, faulty);

@@ -43,7 +43,7 @@ static void send_answer(struct requests *requests, struct transaction *txn, enum
     transaction_leave_window(requests, txn, error == RPC_OK || error == RPC_CONFLICT);
     if (!client)
         return;
-    if (txn->reads) /* so that a connection has only a few large snapshots under way */
+    if (is_snapshot(txn)) /* so that a connection has only a few large snapshots under way */
         client_measure(client, false, txn->shown_bytes, error == RPC_OK);
     client_discharge(requests->clients, client, txn->charged);
 }
@@ -53,7 +53,7 @@ static void pack_result(const struct transaction *txn, const struct transaction_
 {
     struct map_writer map;
 
-    if (!txn->reads) {
+    if (!is_snapshot(txn)) {
         pack_uint(answer, item_writes(item) ? item->version : 0);
         return;
     }
@@ -86,7 +86,7 @@ void transaction_answer(struct requests *requests, struct transaction *txn, bool
     rpc_answer_begin(answer, txn->request.id);
     pack_map(answer, 2);
     pack_entry_uint(answer, "layout", layout ? layout->digest : 0);
-    pack_str(answer, txn->reads ? "results" : "versions");
+    pack_str(answer, is_snapshot(txn) ? "results" : "versions");
     if (knows_results)
         pack_results(txn, answer);
     else
@@ -117,7 +117,7 @@ void transaction_fail(struct requests *requests, struct transaction *txn,
 {
     if (!txn->client)
         return;
-    details.may_apply = txn->reads ? RPC_UNSAID : txn->in_doubt;
+    details.may_apply = is_snapshot(txn) ? RPC_UNSAID : txn->in_doubt;
     details.reason = why->reason;
     answer_pack_error(answer_buffer(requests), txn->request.id, why->error, why->message, &details,
                       txn->request.options.retry);

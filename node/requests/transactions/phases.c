@@ -54,7 +54,7 @@ static void begin_attempt(struct requests *requests, struct transaction *txn)
                                 : MIN(2 * txn->base.patience_ms, (uint32_t)PATIENCE_MS_MAX);
     txn->base.epoch = epoch_now(requests);
     transaction_draw_attempt(requests, txn);
-    txn->aborted = false;
+    txn->outcome = OUTCOME_OPEN;
     txn->loser = NULL;
     txn->refusal = REGISTER_DONE;
     requests->env->counters.transaction_attempts++;
@@ -66,19 +66,20 @@ static void begin_locks(struct requests *requests, struct transaction *txn)
     uint8_t room[REGISTER_NAME_SIZE_MAX];
     struct step step;
 
-    assert(!txn->committed);
+    assert(txn->outcome != OUTCOME_COMMITTED);
     begin_attempt(requests, txn);
     begin_phase(txn, TRANSACTION_LOCKS);
     step = step_of(txn, STEP_LOCK);
     step.names = register_name(home->asked.bucket, home->asked.key, room);
-    for (struct transaction_item *guest = txn->items; guest < home && !txn->aborted; guest++) {
+    for (struct transaction_item *guest = txn->items; guest < home && !is_aborted(txn); guest++) {
         step.write = guest->asked.write;
         transaction_send(requests, txn, guest, &step);
     }
     /* This lock only keeps the home's place. Without it, the `decide` of a large transaction would
      * often find a younger one there, and have to abort that. */
-    step.write = (struct register_request){.action = txn->reads ? REGISTER_GET : REGISTER_CHECK};
-    if (txn->count > 2 && !txn->aborted)
+    step.write =
+        (struct register_request){.action = is_snapshot(txn) ? REGISTER_GET : REGISTER_CHECK};
+    if (txn->count > 2 && !is_aborted(txn))
         transaction_send(requests, txn, home, &step);
 }
 
@@ -97,7 +98,7 @@ static struct request_id request_id_of(const struct transaction *txn)
 static void begin_decide(struct requests *requests, struct transaction *txn)
 {
     CLEANUP(buffer_fini) struct buffer guests = {0};
-    struct step step = step_of(txn, txn->reads ? STEP_CONFIRM : STEP_DECIDE);
+    struct step step = step_of(txn, is_snapshot(txn) ? STEP_CONFIRM : STEP_DECIDE);
     uint8_t room[REGISTER_NAME_SIZE_MAX];
     struct transaction_item *home = home_of(txn);
 
@@ -126,12 +127,12 @@ static void unlock_items(struct requests *requests, struct transaction *txn)
 {
     struct step step = step_of(txn, STEP_UNLOCK);
 
-    assert(txn->aborted != txn->committed);
+    assert(txn->outcome != OUTCOME_OPEN);
     for (struct transaction_item *item = txn->items; item <= home_of(txn); item++) {
         if (!item->locked || item->call)
             continue;
         item->locked = false;
-        step.version = txn->committed ? item->version : 0;
+        step.version = txn->outcome == OUTCOME_COMMITTED ? item->version : 0;
         transaction_send(requests, txn, item, &step);
     }
 }
@@ -162,7 +163,7 @@ static bool end_peeks(struct requests *requests, struct transaction *txn)
 
 static bool end_locks(struct requests *requests, struct transaction *txn)
 {
-    if (txn->aborted && !txn->loser)
+    if (is_aborted(txn) && !txn->loser)
         phases_begin_unlocks(requests, txn);
     else
         begin_decide(requests, txn);
@@ -172,7 +173,7 @@ static bool end_locks(struct requests *requests, struct transaction *txn)
 /* If the outcome is unknown, the intents stay until somebody asks the home. */
 static bool end_decide(struct requests *requests, struct transaction *txn)
 {
-    if (!txn->aborted && !txn->committed)
+    if (txn->outcome == OUTCOME_OPEN)
         return false;
     phases_begin_unlocks(requests, txn);
     return true;
@@ -184,17 +185,20 @@ static bool end_ask(struct requests *requests, struct transaction *txn)
     if (txn->failed)
         return false;
     txn->items[0].version = home_of(txn)->version;
-    txn->committed = txn->items[0].version != 0;
-    txn->aborted = !txn->committed;
+    txn->outcome = txn->items[0].version != 0 ? OUTCOME_COMMITTED : OUTCOME_ABORTED;
     phases_begin_unlocks(requests, txn);
     return true;
 }
 
-/* Whether the home has a decision, and this transaction knows all of its guests. */
+/* Whether the home has a decision, and this transaction knows all of its guests. A commit
+ * leaves a decision only if it writes a guest. */
 static bool knows_decision(struct transaction *txn)
 {
-    for (const struct transaction_item *guest = txn->items; txn->committed && guest < home_of(txn);
-         guest++) {
+    if (txn->role == ROLE_FINISHER)
+        return true;
+    if (txn->role != ROLE_COMMIT || txn->outcome != OUTCOME_COMMITTED)
+        return false;
+    for (const struct transaction_item *guest = txn->items; guest < home_of(txn); guest++) {
         if (item_writes(guest))
             return true;
     }
@@ -240,11 +244,43 @@ static bool end_phase(struct requests *requests, struct transaction *txn)
     return false;
 }
 
+static bool role_has_phase(enum transaction_role role, enum transaction_phase phase)
+{
+    constexpr unsigned of_clients = 1 << TRANSACTION_AWAITS_NODE | 1 << TRANSACTION_AWAITS_WINDOW |
+                                    1 << TRANSACTION_LOCKS | 1 << TRANSACTION_DECIDES |
+                                    1 << TRANSACTION_UNLOCKS;
+    static const unsigned phases[] = {
+        [ROLE_COMMIT] = of_clients | 1 << TRANSACTION_FORGETS,
+        [ROLE_SNAPSHOT] = of_clients | 1 << TRANSACTION_PEEKS | 1 << TRANSACTION_PEEKS_AGAIN,
+        [ROLE_ASKER] = 1 << TRANSACTION_ASKS | 1 << TRANSACTION_UNLOCKS,
+        [ROLE_FINISHER] = 1 << TRANSACTION_UNLOCKS | 1 << TRANSACTION_FORGETS,
+        [ROLE_LOOKER] = 1 << TRANSACTION_LOOKS,
+    };
+
+    return phases[role] >> phase & 1;
+}
+
+/* Holds before and after each call of phases_advance. */
+static void check_invariant(const struct transaction *txn)
+{
+    const bool is_open = txn->outcome == OUTCOME_OPEN;
+
+    assert(role_has_phase(txn->role, txn->phase));
+    assert(txn->waiting <= txn->count);
+    assert(is_helper(txn) ? txn->helper_key && !txn->client : !txn->helper_key);
+    assert(!txn->in_doubt || txn->role == ROLE_COMMIT);
+    /* A client that still waited would get another attempt, and so commit twice. */
+    assert(txn->outcome != OUTCOME_COMMITTED || !txn->client);
+    assert(!is_open || (!txn->loser && txn->phase != TRANSACTION_UNLOCKS));
+    assert(txn->phase != TRANSACTION_FORGETS || txn->outcome == OUTCOME_COMMITTED);
+}
+
 void phases_advance(struct requests *requests, struct transaction *txn)
 {
+    check_invariant(txn);
     /* A lost attempt frees its locks at once, without waiting for its other steps. But a conflict
      * may name a loser only while the items before that are still locked. */
-    if (txn->phase == TRANSACTION_LOCKS && txn->aborted && !txn->loser)
+    if (txn->phase == TRANSACTION_LOCKS && is_aborted(txn) && !txn->loser)
         unlock_items(requests, txn);
     while (txn->waiting == 0) {
         if (txn->phase == TRANSACTION_UNLOCKS && txn->client &&
@@ -253,7 +289,7 @@ void phases_advance(struct requests *requests, struct transaction *txn)
         if (end_phase(requests, txn))
             continue;
         assert(!txn->client);
-        if (txn->helper_key && txn->failed) {
+        if (is_helper(txn) && txn->failed) {
             timers_set(&requests->transactions.timers, &txn->timer,
                        requests->env->now_ms + HELPER_REST_MS);
         } else {
@@ -261,6 +297,7 @@ void phases_advance(struct requests *requests, struct transaction *txn)
         }
         return;
     }
+    check_invariant(txn);
 }
 
 void phases_fail_late(struct requests *requests, struct transaction *txn)
@@ -271,10 +308,10 @@ void phases_fail_late(struct requests *requests, struct transaction *txn)
         return;
     txn->failed = true;
     txn->loser = NULL;
-    if (txn->phase == TRANSACTION_DECIDES && !txn->reads && !txn->aborted)
+    if (txn->phase == TRANSACTION_DECIDES && !is_snapshot(txn) && !is_aborted(txn))
         txn->in_doubt = true;
     else
-        txn->aborted = true;
+        txn->outcome = OUTCOME_ABORTED;
     (void)rpc_refuse(&why, RPC_TIMEOUT,
                      "this node has not finished the transaction in time; its disk may be slow");
     transaction_fail(requests, txn, &why,
@@ -286,7 +323,7 @@ void phases_begin(struct requests *requests, struct transaction *txn)
 {
     timers_set(&requests->transactions.timers, &txn->timer, txn->deadline_ms + LATE_GRACE_MS);
     txn->base.epoch = epoch_now(requests);
-    if (txn->reads)
+    if (is_snapshot(txn))
         begin_peeks(requests, txn, TRANSACTION_PEEKS);
     else
         begin_locks(requests, txn);

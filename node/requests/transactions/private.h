@@ -9,15 +9,33 @@
 #include "proto/wire/rpc_options.h"
 #include "proto/wire/rpc_transaction.h"
 
+/* The first two roles serve a client. The others are *helpers* (abandoned.c), which have none. */
+enum transaction_role {
+    ROLE_COMMIT,
+    ROLE_SNAPSHOT,
+    ROLE_ASKER,    /* ends an abandoned intent, and knows only that guest */
+    ROLE_FINISHER, /* ends an abandoned decision, and knows all of its guests */
+    ROLE_LOOKER,   /* peeks at a register that the store has found overdue */
+};
+
+/* What is known about an attempt. */
+enum transaction_outcome {
+    /* If the attempt ends like this, its `decide` may still commit, and only the home can say what
+     * becomes of its intents. */
+    OUTCOME_OPEN,
+    OUTCOME_ABORTED, /* it can never commit */
+    OUTCOME_COMMITTED,
+};
+
 /* A phase ends when all of its steps are answered. Each step ends within its timeout, but a slow
  * disk can hold its answer back, so the client's deadline has a timer too.
  *
  *     a commit                 LOCKS -> DECIDES -> UNLOCKS -> FORGETS
  *     its next attempt         UNLOCKS -> LOCKS
  *     a snapshot               PEEKS -> PEEKS_AGAIN, and after a change as a commit
- *     an abandoned intent      ASKS -> UNLOCKS
- *     an abandoned decision    UNLOCKS -> FORGETS
- *     a register that the store has found overdue     LOOKS */
+ *     an asker                 ASKS -> UNLOCKS
+ *     a finisher               UNLOCKS -> FORGETS
+ *     a looker                 LOOKS */
 enum transaction_phase {
     TRANSACTION_AWAITS_NODE,   /* this node may not know the time yet, or a backup holds it */
     TRANSACTION_AWAITS_WINDOW, /* it has a ticket in the queue */
@@ -45,20 +63,18 @@ struct transaction_item {
 
 struct transaction {
     TAILQ_ENTRY(transaction) in_all;
+    enum transaction_role role;
     enum transaction_phase phase;
     struct timer timer;
-    unsigned waiting; /* the steps that are under way */
-    bool failed;      /* a step of the present phase has failed */
-    uint64_t held;    /* the bytes that it has added to env->request_bytes */
-    /* Its key in `transactions.helpers` if it finishes another coordinator's work, and else 0. */
-    uint64_t helper_key;
+    unsigned waiting;    /* the steps that are under way */
+    bool failed;         /* a step of the present phase has failed */
+    uint64_t held;       /* the bytes that it has added to env->request_bytes */
+    uint64_t helper_key; /* a helper's key in `transactions.helpers` */
 
-    /* The present attempt. If it has ended and is neither aborted nor committed, its `decide` may
-     * still commit, and only the home can say what becomes of its intents. */
+    /* The present attempt. */
     unsigned attempts; /* so many have begun */
     struct step base;  /* what all of its steps share */
-    bool aborted;      /* it can never commit */
-    bool committed;
+    enum transaction_outcome outcome;
     /* The first item in the client's order whose lock was refused, if the home must be told. */
     const struct transaction_item *loser;
     enum register_verdict refusal;
@@ -69,7 +85,6 @@ struct transaction {
     uint64_t client; /* 0 once it has its answer */
     struct rpc_request request;
     struct buffer block; /* the items point into it */
-    bool reads;          /* it is a snapshot */
     bool changed;        /* one of its registers has differed between the two peeks */
     bool in_doubt;       /* one of this node's attempts may have committed, or may still do so */
     bool was_held;       /* it has waited for a backup */
@@ -89,13 +104,29 @@ static inline struct transaction_item *home_of(struct transaction *txn)
     return &txn->items[txn->count - 1];
 }
 
+static inline bool is_snapshot(const struct transaction *txn)
+{
+    return txn->role == ROLE_SNAPSHOT;
+}
+
+static inline bool is_helper(const struct transaction *txn)
+{
+    return txn->role != ROLE_COMMIT && txn->role != ROLE_SNAPSHOT;
+}
+
+static inline bool is_aborted(const struct transaction *txn)
+{
+    return txn->outcome == OUTCOME_ABORTED;
+}
+
 static inline bool item_writes(const struct transaction_item *item)
 {
     return register_action_writes(item->asked.write.action);
 }
 
 /* transaction.c. `bytes` is the size of what the caller will copy into `block`. */
-struct transaction *transaction_new(struct requests *requests, unsigned count, size_t bytes);
+struct transaction *transaction_new(struct requests *requests, enum transaction_role role,
+                                    unsigned count, size_t bytes);
 void transaction_free(struct requests *requests, struct transaction *txn);
 void transaction_draw_attempt(struct requests *requests, struct transaction *txn);
 

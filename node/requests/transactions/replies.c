@@ -13,7 +13,7 @@ enum { CLEANUP_MS = 2000 }; /* the least timeout of a step for which no client w
 /* Whether the client's answer still depends on this item's lock. */
 static bool is_needed(const struct transaction *txn, const struct transaction_item *item)
 {
-    return txn->loser ? item->index < txn->loser->index : !txn->aborted;
+    return txn->loser ? item->index < txn->loser->index : !is_aborted(txn);
 }
 
 /* `details.may_apply` says whether the step may have taken effect, or may still do so. */
@@ -32,10 +32,10 @@ static void take_failure(struct requests *requests, struct transaction *txn,
             return;
     }
     txn->loser = NULL;
-    if (item->step == STEP_DECIDE && details.may_apply && !txn->aborted)
+    if (item->step == STEP_DECIDE && details.may_apply && !is_aborted(txn))
         txn->in_doubt = true;
     else
-        txn->aborted = true;
+        txn->outcome = OUTCOME_ABORTED;
     if (of_step->error == RPC_UNKNOWN && !txn->in_doubt) { /* only the step may have been done */
         (void)rpc_refuse(&why, RPC_TIMEOUT, "item %u: its owner did not answer in time",
                          item->index);
@@ -104,7 +104,7 @@ static void take_lock(struct requests *requests, struct transaction *txn,
     item->locked = outcome.verdict == REGISTER_DONE;
     if (item->locked || !is_needed(txn, item))
         return;
-    txn->aborted = true;
+    txn->outcome = OUTCOME_ABORTED;
     /* The lock was sent back, as during a backup. Its item may fail too, so no later one may be
      * named. */
     if (outcome.verdict == REGISTER_AGAIN) {
@@ -150,10 +150,9 @@ static void take_decision(struct requests *requests, struct transaction *txn,
     struct rpc_refusal why;
 
     home_of(txn)->locked = false;
-    txn->committed = outcome.committed;
-    txn->aborted = !outcome.committed;
+    txn->outcome = outcome.committed ? OUTCOME_COMMITTED : OUTCOME_ABORTED;
     if (outcome.verdict == REGISTER_DONE) {
-        transaction_answer(requests, txn, outcome.committed || txn->reads);
+        transaction_answer(requests, txn, outcome.committed || is_snapshot(txn));
     } else if (outcome.verdict == REGISTER_AGAIN) {
         txn->after_ms = outcome.after_ms;
     } else if (outcome.verdict == REGISTER_ID_TOO_OLD) {
@@ -225,7 +224,7 @@ static void take_result(struct requests *requests, struct transaction *txn,
     }
     item->version = outcome.version;
     item->stored_version = outcome.stored_version;
-    if (txn->reads && txn->client && !keep_value(requests, txn, item, shown))
+    if (is_snapshot(txn) && txn->client && !keep_value(requests, txn, item, shown))
         return;
     if (item->step == STEP_LOCK)
         take_lock(requests, txn, item, outcome);

@@ -2,12 +2,14 @@
 #include "node/requests/transactions/private.h"
 #include "proto/base/memory.h"
 
-struct transaction *transaction_new(struct requests *requests, unsigned count, size_t bytes)
+struct transaction *transaction_new(struct requests *requests, enum transaction_role role,
+                                    unsigned count, size_t bytes)
 {
     const size_t size = sizeof(struct transaction) + count * sizeof(struct transaction_item);
     struct transaction *txn = mem_alloc(size);
 
     assert(count > 0);
+    txn->role = role;
     txn->count = count;
     txn->held = size + bytes;
     requests->env->request_bytes += txn->held;
@@ -25,7 +27,7 @@ void transaction_free(struct requests *requests, struct transaction *txn)
             call_abandon(item->call);
         buffer_fini(&item->shown);
     }
-    if (txn->helper_key)
+    if (is_helper(txn))
         (void)map_remove(&transactions->helpers, txn->helper_key);
     if (txn->attempts > 0)
         buffer_append(&transactions->callers, txn->base.attempt.bytes, REQUEST_ID_SIZE);
@@ -57,7 +59,7 @@ void transactions_wake(struct requests *requests)
     while ((timer = timers_pop(&requests->transactions.timers, requests->env->now_ms))) {
         struct transaction *txn = CONTAINER_OF(timer, struct transaction, timer);
 
-        if (txn->helper_key)
+        if (is_helper(txn))
             transaction_free(requests, txn); /* it has rested after a failure */
         else if (txn->phase == TRANSACTION_AWAITS_NODE)
             transaction_admit(requests, txn);
