@@ -3,6 +3,7 @@
  * Checks a client's transaction, and says when it begins. It waits for the window of
  * node/overload/ like a single request, with the weight of all its items. Its steps then wait for
  * no window, because a transaction that holds locks should end as soon as it can. */
+#include "node/clients/deadline.h"
 #include "node/requests/transactions/private.h"
 
 #include <stdlib.h>
@@ -170,9 +171,8 @@ static int check_cluster(const struct requests *requests, const struct transacti
         return rpc_refuse(why, RPC_TIMEOUT, "a backup has held this commit until its timeout");
     if (txn->attempts > 0 && txn->deadline_ms <= requests->env->now_ms)
         return rpc_refuse(why, RPC_TIMEOUT, "this transaction has not got its locks in time");
-    /* A client that has set `deadline_ms` may have misjudged this node's clock. */
     if (txn->deadline_ms <= requests->env->now_ms) {
-        return rpc_refuse(why, txn->request.options.deadline_ms ? RPC_NOT_READY : RPC_TIMEOUT,
+        return rpc_refuse(why, deadline_error(&txn->request.options),
                           "the timeout of this transaction had passed when the node read it; send "
                           "it again if it is still wanted");
     }
@@ -282,18 +282,13 @@ static int check_memory(const struct env *env, size_t size, struct rpc_refusal *
                       (size_t)share);
 }
 
-/* The time that the request has spent in the socket counts only for a commit, because a late
- * snapshot is harmless. */
 static void set_deadline(const struct env *env, struct transaction *txn, uint64_t waited_ms)
 {
     const struct rpc_options *options = &txn->request.options;
 
     txn->begun_us = env->now_us;
-    txn->deadline_ms = env->now_ms + options->timeout_ms;
-    if (options->deadline_ms)
-        txn->deadline_ms = MIN(txn->deadline_ms, options->deadline_ms);
-    else if (!is_snapshot(txn))
-        txn->deadline_ms -= MIN(waited_ms, (uint64_t)options->timeout_ms);
+    txn->deadline_ms =
+        deadline_of(options, env->now_ms, options->timeout_ms, !is_snapshot(txn), waited_ms);
     txn->excused = blame_options_are_hasty(options, env->now_ms - MIN(env->now_ms, waited_ms));
 }
 
