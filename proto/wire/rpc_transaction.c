@@ -20,6 +20,7 @@ enum field {
     FIELD_MAX,
     FIELD_TTL_MS,
     FIELD_KEEP_TTL,
+    FIELD_HOT,
     FIELDS,
 };
 
@@ -47,6 +48,7 @@ static const struct {
     [FIELD_MAX] = {"max", "a signed 64-bit integer"},
     [FIELD_TTL_MS] = {"ttl_ms", "a number of milliseconds, up to the limit that hello tells"},
     [FIELD_KEEP_TTL] = {"keep_ttl", "true"},
+    [FIELD_HOT] = {"hot", "true"},
 };
 static_assert(BUCKET_SIZE_MAX == 255 && KEY_SIZE_MAX == 1024, "the messages name these limits");
 
@@ -102,6 +104,7 @@ static bool take_value(enum field field, struct packed value, struct rpc_item *i
     case FIELD_IF_ABSENT:
     case FIELD_IF_EXISTS:
     case FIELD_KEEP_TTL:
+    case FIELD_HOT:
     case FIELDS:
         break;
     }
@@ -185,6 +188,7 @@ int rpc_item_decode(struct reader *items, enum rpc_method method, unsigned index
         return rpc_refuse(why, RPC_BAD_REQUEST, "item %u %s", index, fault);
     if (write->min > write->max)
         return rpc_refuse(why, RPC_BAD_REQUEST, "'min' of item %u is more than its 'max'", index);
+    ret_item->hot = given & 1 << FIELD_HOT;
     write->action = action_of(given);
     write->keep_ttl = given & 1 << FIELD_KEEP_TTL;
     if (given & CONDITIONS)

@@ -22,6 +22,7 @@ struct rpc_item {
     struct bytes bucket, key;
     /* The action is REGISTER_GET in a snapshot, and REGISTER_CHECK for a condition alone. */
     struct register_request write;
+    bool hot; /* the client asks that this register be the commit's home */
 };
 
 /* Checks the array's limits, and returns the number of its items, at which `ret_items` then points.

@@ -209,6 +209,21 @@ static int by_name(const void *first, const void *second)
     return order != 0 ? order : bytes_compare(a->key, b->key);
 }
 
+/* The home keeps the request's receipt, so every repeat must get the same one. It therefore depends
+ * only on the items: it is the last by name among the hot ones, or else among all. */
+static void choose_home(struct transaction *txn)
+{
+    for (unsigned i = txn->count; i-- > 0;) {
+        if (txn->items[i].asked.hot) {
+            const struct transaction_item hot = txn->items[i];
+
+            txn->items[i] = *home_of(txn);
+            *home_of(txn) = hot;
+            return;
+        }
+    }
+}
+
 /* Decodes and sorts the items in `block`. Unless it returns 0, `why` says what is wrong, and
  * `ret_index` with which item. */
 static int take_items(const struct env *env, struct transaction *txn, struct rpc_refusal *why,
@@ -236,6 +251,7 @@ static int take_items(const struct env *env, struct transaction *txn, struct rpc
                               MIN(item[0].index, item[1].index), *ret_index);
         }
     }
+    choose_home(txn);
     return 0;
 }
 

@@ -76,10 +76,11 @@ static void begin_locks(struct requests *requests, struct transaction *txn)
         transaction_send(requests, txn, guest, &step);
     }
     /* This lock only keeps the home's place. Without it, the `decide` of a large transaction would
-     * often find a younger one there, and have to abort that. */
+     * often find a younger one there, and have to abort that. But a hot register gets none, so that
+     * it can decide any number of commits in one round. */
     step.write =
         (struct register_request){.action = is_snapshot(txn) ? REGISTER_GET : REGISTER_CHECK};
-    if (txn->count > 2 && !is_aborted(txn))
+    if (txn->count > 2 && !home->asked.hot && !is_aborted(txn))
         transaction_send(requests, txn, home, &step);
 }
 

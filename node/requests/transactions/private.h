@@ -96,7 +96,7 @@ struct transaction {
     struct window_share share; /* its weight is 0 outside the window */
 
     unsigned count;
-    struct transaction_item items[]; /* sorted by their names, so that the last is the home */
+    struct transaction_item items[]; /* the last is the home */
 };
 
 static inline struct transaction_item *home_of(struct transaction *txn)
