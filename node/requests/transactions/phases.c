@@ -122,7 +122,7 @@ static void begin_decide(struct requests *requests, struct transaction *txn)
     transaction_send(requests, txn, home, &step);
 }
 
-/* Unlocks the items that may have an intent. An `unlock` must not overtake its `lock`, so an item
+/* Unlocks the items that may have an intent. This `unlock` must not overtake its `lock`, so an item
  * that still waits for that answer is left for a later call. */
 static void unlock_items(struct requests *requests, struct transaction *txn)
 {
@@ -283,6 +283,8 @@ void phases_advance(struct requests *requests, struct transaction *txn)
      * may name a loser only while the items before that are still locked. */
     if (txn->phase == TRANSACTION_LOCKS && is_aborted(txn) && !txn->loser)
         unlock_items(requests, txn);
+    if (txn->phase == TRANSACTION_LOCKS && is_aborted(txn))
+        transaction_withdraw(requests, txn);
     while (txn->waiting == 0) {
         if (txn->phase == TRANSACTION_UNLOCKS && txn->client &&
             transaction_waits_for_hold(requests, txn))

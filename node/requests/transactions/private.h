@@ -56,6 +56,7 @@ struct transaction_item {
     struct call *call;       /* its step that is under way, or NULL */
     enum step_kind step;     /* the last one that it was sent */
     bool locked;             /* it may have the present attempt's intent */
+    bool withdrawn;          /* transaction_withdraw has followed its last step */
     uint64_t version;        /* from the last answer: the one that it has, or that its write gets */
     uint64_t stored_version; /* from the first peek */
     struct buffer shown;     /* for a snapshot: its value, as register_describe packs it */
@@ -150,6 +151,8 @@ void phases_advance(struct requests *requests, struct transaction *txn);
 /* replies.c. If the step cannot be sent, it counts as failed at once. */
 void transaction_send(struct requests *requests, struct transaction *txn,
                       struct transaction_item *item, const struct step *step);
+/* Gives up the locks that a lost attempt holds or waits for, unless its answer depends on them. */
+void transaction_withdraw(struct requests *requests, struct transaction *txn);
 
 /* answers.c. These do nothing if the client has its answer already. */
 /* A commit that is answered from the receipt of an earlier attempt does not know its results. */

@@ -298,6 +298,7 @@ void transaction_send(struct requests *requests, struct transaction *txn,
 
     assert(!item->call && (txn->client || step_releases(step->kind) || step->kind == STEP_PEEK));
     item->step = step->kind;
+    item->withdrawn = false;
     if (timeout_ms == 0) {
         fail_step(requests, txn, item, RPC_TIMEOUT,
                   txn->attempts > 1 ? "other transactions have kept this one from its registers"
@@ -315,4 +316,28 @@ void transaction_send(struct requests *requests, struct transaction *txn,
         txn->waiting++;
     else
         fail_step(requests, txn, item, RPC_OVERLOADED, "this node has too much under way");
+}
+
+/* Nobody waits for these steps. If one is lost or overtakes its `lock`, that lock takes its turn,
+ * and the ordinary `unlock` follows. */
+void transaction_withdraw(struct requests *requests, struct transaction *txn)
+{
+    struct step step = txn->base;
+
+    assert(is_aborted(txn) && txn->phase == TRANSACTION_LOCKS);
+    if (!requests->cluster->layout)
+        return;
+    step.kind = STEP_UNLOCK;
+    for (struct transaction_item *item = txn->items; item <= home_of(txn); item++) {
+        const bool wants_lock = item->step == STEP_LOCK && (item->call || item->locked);
+        struct call *call;
+
+        if (!wants_lock || item->withdrawn || is_needed(txn, item))
+            continue;
+        item->withdrawn = true;
+        call = call_register(requests, (struct call_for){CALL_STEP, txn, 0}, &item->asked, &step,
+                             CLEANUP_MS);
+        if (call)
+            call_abandon(call);
+    }
 }
