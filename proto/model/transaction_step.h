@@ -14,7 +14,7 @@
 enum {
     PATIENCE_MS_FIRST = 200, /* how long others wait for a first attempt; it doubles with each */
     PATIENCE_MS_MAX = 6400,
-    PATIENCE_TRIPS = 6, /* so many round trips between regions are added to the patience */
+    PATIENCE_TRIPS = 6, /* the patience grows by so many synced rounds and trips between regions */
     DECISION_PATIENCE_MS = 2000,
     DECISIONS_BYTES_MAX = 256 << 10, /* at a home that has more, `decide` waits */
 };
