@@ -14,6 +14,7 @@
 #include "node/store/index/merkle_sums.h"
 #include "node/store/index/newest.h"
 #include "node/store/index/purge_candidates.h"
+#include "node/store/index/unchanged.h"
 #include "node/store/log/segments.h"
 #include "node/store/log/writer.h"
 #include "node/store/recovery/checkpoint.h"
@@ -55,6 +56,7 @@ struct store {
     struct store_newest *newest;
     struct kept_bucket *kept; /* see store_keep_deletes */
     struct store_notices notices;
+    struct store_unchanged unchanged;
     struct store_segments segments;
     struct store_writer writer;
     struct store_hints hints;

@@ -23,8 +23,8 @@ struct store_notices {
 /* From now on, the keys of this bucket get notices, even those that have expired already. If
  * `bucket_id` is only a shared tag (tags.h), that holds for all buckets with this tag. */
 void store_follow_bucket(struct store *store, uint64_t bucket_id);
-/* Sets the limit on the memory for keys. Notices use only the part of it that the keys leave
- * free. */
+/* Sets the limit on the memory for keys. Notices and the ages of unchanged.h use only the part of
+ * it that the keys leave free. */
 void store_limit_notices(struct store *store, uint64_t key_bytes_max);
 /* Call this when a record is reported to a follower. It plans another notice for the Unix time
  * `wall_ms`, which is UINT64_MAX if nothing more in the record will expire. */
@@ -45,6 +45,10 @@ bool notices_delay_purge(const struct store *store, const struct entry *entry, u
 /* Updates the notices when the index entry `set` replaces `former`. Either may be NULL. */
 void notices_replace(struct store *store, const struct entry *former, const struct entry *set);
 uint64_t notices_memory(const struct store_notices *notices);
+/* Returns how much more memory notices may take. */
+uint64_t notices_memory_left(const struct store *store);
+/* Returns whether the entry is of a followed bucket. */
+bool notices_are_for(const struct store *store, const struct entry *entry);
 
 /* Returns whether any bucket is followed. Tag 0 may stand for any bucket, so it is in `followed` as
  * soon as any other tag is. */

@@ -166,10 +166,9 @@ void store_find_changes(struct store *store, struct change_search *search, unsig
              (entry = store_merkle_next(store, &cursor, merkle_last(range))); search->visited++) {
             if (!is_sought(store, search, entry))
                 continue;
-            const struct store_change change = {notices_sequence(store, entry),
-                                                store_merkle_item(entry)};
+            struct store_change change = {.item = store_merkle_item(entry)};
 
-            if (change.sequence >= since && change.sequence < too_new)
+            if (unchanged_find(store, entry, since, &change.sequence) && change.sequence < too_new)
                 buffer_append(ret_changes, &change, sizeof(change));
         }
         if (ret_changes->size > sizeof(struct store_change) * 2 * max)

@@ -318,9 +318,53 @@ static void test_a_follower_gets_a_commit_and_no_refused_value(void **state)
 
     leave_locked(f, 'a', 2, COMMITTED);
     assert_string_equal(follow(f), "a2");
+    assert_string_equal(follow(f), "a2"); /* Its get has unlocked it, which has stored the value. */
     leave_locked(f, 'a', 3, REFUSED);
-    assert_string_equal(follow(f), "a2");
+    assert_string_equal(follow(f), "");
     leave_locked(f, 'a', DELETE, COMMITTED);
+    assert_string_equal(follow(f), "a-");
+}
+
+static void test_a_follower_gets_no_register_that_a_commit_has_left_as_it_was(void **state)
+{
+    struct fixture *f = formed(state);
+
+    f->rig.filter = NULL;
+    put(f, 'a', 2);
+    assert_string_equal(follow(f), "a2");
+    leave_locked(f, 'a', 3, REFUSED);
+    leave_locked(f, 'b', 3, REFUSED); /* It has never had a value. */
+    leave_locked(f, 'a', CHECK, COMMITTED);
+    assert_string_equal(follow(f), "");
+}
+
+/* Some of these registers share a partition, whose report is then cut short between them. */
+static void test_small_pages_miss_no_change_that_a_check_has_followed(void **state)
+{
+    struct fixture *f = formed(state);
+    char wanted[2 * 26] = "";
+
+    f->rig.filter = NULL;
+    for (char letter = 'a'; letter < 'z'; letter++) {
+        put(f, letter, 2);
+        (void)snprintf(wanted + strlen(wanted), 3, "%c2", letter);
+    }
+    for (char letter = 'a'; letter < 'z'; letter++)
+        leave_locked(f, letter, CHECK, COMMITTED);
+    follower.set |= RPC_OPTION_LIMIT;
+    follower.limit = 1;
+    assert_string_equal(follow(f), wanted);
+}
+
+static void test_a_follower_gets_the_expiry_of_a_register_that_was_checked(void **state)
+{
+    struct fixture *f = formed(state);
+
+    f->rig.filter = NULL;
+    put_for(f, 'a', 2, 1000);
+    assert_string_equal(follow(f), "a2");
+    leave_locked(f, 'a', CHECK, COMMITTED);
+    node_rig_run(&f->rig, 5000);
     assert_string_equal(follow(f), "a-");
 }
 
@@ -550,6 +594,9 @@ int main(void)
         TEST(test_a_page_of_blocked_registers_does_not_stop_other_followers),
         TEST(test_a_follower_of_blocked_registers_does_not_stop_other_followers),
         TEST(test_every_status_tells_of_a_blocked_register_until_it_is_free),
+        TEST(test_a_follower_gets_no_register_that_a_commit_has_left_as_it_was),
+        TEST(test_small_pages_miss_no_change_that_a_check_has_followed),
+        TEST(test_a_follower_gets_the_expiry_of_a_register_that_was_checked),
     };
 
     if (hash_start() < 0)
