@@ -552,6 +552,22 @@ static void test_a_follower_of_blocked_registers_does_not_stop_other_followers(v
     assert_other_follower_goes_on(state, RPC_FOLLOW);
 }
 
+static void test_the_wait_for_a_lock_is_counted_while_it_lasts(void **state)
+{
+    struct fixture *f = formed(state);
+    const uint64_t *waited_us = &node_of(f, GUESTS_PROPOSER)->env.counters.lock_wait_us;
+    uint32_t get;
+
+    leave_locked(f, 'a', 2, COMMITTED);
+    assert_int_equal(*waited_us, 0);
+    get = ask_for(f, 'a', (struct rpc_request){.method = RPC_REGISTER_GET});
+    node_rig_run(&f->rig, 100);
+    assert_in_range(*waited_us, 80000, 100000);
+    assert_string_equal(await(f, get), "");
+    put(f, 'a', 3);
+    assert_in_range(*waited_us, 150000, 220000);
+}
+
 static bool status_says(struct fixture *f, unsigned machine, const char *words)
 {
     return answer_has(f, node_rig_status(&f->rig, machine), words);
@@ -597,6 +613,7 @@ int main(void)
         TEST(test_a_follower_gets_no_register_that_a_commit_has_left_as_it_was),
         TEST(test_small_pages_miss_no_change_that_a_check_has_followed),
         TEST(test_a_follower_gets_the_expiry_of_a_register_that_was_checked),
+        TEST(test_the_wait_for_a_lock_is_counted_while_it_lasts),
     };
 
     if (hash_start() < 0)
