@@ -50,6 +50,7 @@ def test_answers_have_the_keys_that_are_documented(cluster):
     call = nodes[0].call
     hello = call('hello')
     check_keys('hello', hello)
+    assert hello['hot_items'] is True
     for each in 'limits', 'defaults':
         assert set(hello[each]) == named(rows('hello')[each]), hello[each]
     check_keys('status', call('status'))

@@ -23,7 +23,8 @@ static struct fixture *formed(void **state, void (*configure)(struct node_config
     return f;
 }
 
-/* Each key is a word of `keys`. A commit adds 1 to each. */
+/* Each key is a word of `keys`. A commit adds 1 to each. A word that ends with "!" is hot, and one
+ * that ends with "?" must exist. */
 static uint32_t transact(struct fixture *f, unsigned machine, enum rpc_method method,
                          const char *keys)
 {
@@ -35,10 +36,13 @@ static uint32_t transact(struct fixture *f, unsigned machine, enum rpc_method me
     pack_array(&items, count);
     for (unsigned i = 0; i < count; i++) {
         const size_t size = strcspn(keys, " ");
+        const char mark = keys[size - 1];
         struct map_writer map = pack_map_open(&items);
 
         pack_str(pack_key(&map, "bucket"), "b");
-        pack_bin(pack_key(&map, "key"), bytes_of(keys, size));
+        pack_bin(pack_key(&map, "key"), bytes_of(keys, size - (mark == '!' || mark == '?')));
+        if (mark == '!' || mark == '?')
+            pack_bool(pack_key(&map, mark == '!' ? "hot" : "if_exists"), true);
         if (method == RPC_REGISTER_COMMIT)
             pack_uint(pack_key(&map, "add"), 1);
         pack_map_close(&map);
@@ -390,6 +394,117 @@ static void test_commits_add_no_registers_to_a_full_node(void **state)
     assert_int_equal(store.keys, 0);
 }
 
+/* --- hot registers --- */
+
+static void assert_k_is(struct fixture *f, const char *value)
+{
+    const uint32_t get = node_rig_ask(&f->rig, 0, RPC_REGISTER_GET, NULL);
+
+    node_rig_run(&f->rig, 100);
+    assert_true(bytes_equal(node_rig_bytes(&f->rig, get, "value"), text(value)));
+}
+
+/* A lock on "k" would take at least 4 ms for each commit. */
+static void test_a_hot_register_decides_many_commits_in_one_round(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    const uint32_t first = f->rig.requests + 1;
+
+    for (unsigned i = 0; i < 100; i++) {
+        char keys[32];
+
+        (void)snprintf(keys, sizeof(keys), "a%u k! z%u", i, i);
+        (void)transact(f, i % 3, RPC_REGISTER_COMMIT, keys);
+    }
+    node_rig_run(&f->rig, 50);
+    assert_int_equal(count_with(f, first, 100, ""), 100);
+    assert_k_is(f, "100");
+}
+
+/* Each list makes "k" the home, so each repeat finds the receipt. */
+static void test_the_last_hot_item_by_name_keeps_the_receipt(void **state)
+{
+    static const char *const repeats[] = {"a! k! z", "z k! a!", "k! z a"};
+    struct fixture *f = formed(state, NULL);
+
+    f->options.set |= RPC_OPTION_REQUEST_ID | RPC_OPTION_RETRY;
+    for (unsigned i = 0; i < 6; i++)
+        f->options.request_id.bytes[i] = (uint8_t)(node_rig_wall_ms(&f->rig) >> (40 - 8 * i));
+    for (unsigned i = 0; i < ARRAY_SIZE(repeats); i++) {
+        const uint32_t commit = transact(f, i, RPC_REGISTER_COMMIT, repeats[i]);
+
+        node_rig_run(&f->rig, 100);
+        assert_string_equal(code(f, commit), "");
+        f->options.retry = true;
+    }
+    assert_k_is(f, "1");
+}
+
+/* --- lost commits --- */
+
+/* 100 commits fail at their item "x", and want to lock "k". Their turns would take over 400 ms. */
+static void assert_lost_commits_take_no_turn(struct fixture *f, bool follows_a_condition)
+{
+    const uint32_t first = f->rig.requests + 1;
+    uint32_t valid;
+
+    for (unsigned i = 0; i < 100; i++) {
+        char keys[48];
+
+        (void)snprintf(keys, sizeof(keys), "a%u%s x%u? k z%u", i, follows_a_condition ? "" : "?", i,
+                       i);
+        (void)transact(f, i % 3, RPC_REGISTER_COMMIT, keys);
+    }
+    node_rig_run(&f->rig, 5);
+    valid = transact(f, 0, RPC_REGISTER_COMMIT, "k z");
+    node_rig_run(&f->rig, 60);
+    assert_string_equal(code(f, valid), "");
+    assert_int_equal(count_with(f, first, 100, "conflict"), 100);
+    assert_k_is(f, "1");
+}
+
+static void test_commits_that_their_coordinator_refuses_take_no_turn(void **state)
+{
+    assert_lost_commits_take_no_turn(formed(state, NULL), false);
+}
+
+static void test_commits_that_their_home_refuses_take_no_turn(void **state)
+{
+    assert_lost_commits_take_no_turn(formed(state, NULL), true);
+}
+
+/* --- patience --- */
+
+static uint64_t attempts(struct fixture *f)
+{
+    uint64_t sum = 0;
+
+    for (unsigned i = 0; i < 3; i++)
+        sum += node_of(f, i)->env.counters.transaction_attempts;
+    return sum;
+}
+
+/* Each round takes 120 ms. The nodes learn that from the first commits, whose registers differ. */
+static void test_commits_with_slow_rounds_need_one_attempt_each(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    uint64_t before;
+    uint32_t first;
+
+    f->rig.delay_ms = 60;
+    (void)transact(f, 0, RPC_REGISTER_COMMIT, "a b c d e f g h i j k l m n o p");
+    node_rig_run(&f->rig, 3000);
+    before = attempts(f);
+    first = f->rig.requests + 1;
+    for (unsigned i = 0; i < 3; i++) {
+        (void)transact(f, 0, RPC_REGISTER_COMMIT, "a b c");
+        node_rig_run(&f->rig, 100);
+    }
+    node_rig_run(&f->rig, 4000);
+    assert_int_equal(count_with(f, first, 3, ""), 3);
+    assert_int_equal(attempts(f) - before, 3);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -411,6 +526,11 @@ int main(void)
         TEST(test_a_node_that_cannot_be_reached_still_gets_its_locks),
         TEST(test_full_memory_keeps_no_guest_locked),
         TEST(test_commits_add_no_registers_to_a_full_node),
+        TEST(test_a_hot_register_decides_many_commits_in_one_round),
+        TEST(test_the_last_hot_item_by_name_keeps_the_receipt),
+        TEST(test_commits_that_their_coordinator_refuses_take_no_turn),
+        TEST(test_commits_that_their_home_refuses_take_no_turn),
+        TEST(test_commits_with_slow_rounds_need_one_attempt_each),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

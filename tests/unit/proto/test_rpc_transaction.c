@@ -17,6 +17,7 @@
 #define IF_ABSENT(v)   "\251if_absent" v
 #define TTL            "\246ttl_ms\5"
 #define KEEP_TTL       "\250keep_ttl\303"
+#define HOT(v)         "\243hot" v
 #define PACKED(string) bytes_of(string, sizeof(string) - 1)
 
 static struct rpc_item item;
@@ -45,7 +46,9 @@ static void test_an_item_becomes_the_request_of_a_single_write(void **state)
     assert_true(item.write.action == REGISTER_CHECK);
     assert_true(item.write.condition == REGISTER_IF_MATCH && item.write.match == 0);
     assert_string_equal(decode(RPC_REGISTER_SNAPSHOT, PACKED("\202" NAMES)), "");
-    assert_true(item.write.action == REGISTER_GET);
+    assert_true(item.write.action == REGISTER_GET && !item.hot);
+    assert_string_equal(decode(RPC_REGISTER_COMMIT, PACKED("\204" NAMES ADD HOT("\303"))), "");
+    assert_true(item.hot);
 }
 
 static void test_no_mistake_drops_a_condition_or_a_change(void **state)
@@ -64,6 +67,8 @@ static void test_no_mistake_drops_a_condition_or_a_change(void **state)
         {PACKED("\204" NAMES DELETE TTL), "'ttl_ms' only with"},
         {PACKED("\205" NAMES PUT TTL KEEP_TTL), "not with 'ttl_ms'"},
         {PACKED("\202" NAMES), "needs a change"},
+        {PACKED("\203" NAMES HOT("\303")), "needs a change"},
+        {PACKED("\204" NAMES PUT HOT("\302")), "'hot' of item 3 must be true"},
         {PACKED("\201" PUT), "needs 'bucket' and 'key'"},
         {PACKED("\222\241b\241k"), "must be a map"},
     };

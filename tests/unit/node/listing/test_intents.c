@@ -568,6 +568,20 @@ static void test_the_wait_for_a_lock_is_counted_while_it_lasts(void **state)
     assert_in_range(*waited_us, 150000, 220000);
 }
 
+static void test_the_home_is_asked_only_about_an_intent_that_is_in_the_way(void **state)
+{
+    struct fixture *f = formed(state);
+    const uint64_t *asks = &node_of(f, GUESTS_PROPOSER)->env.counters.transaction_asks;
+
+    leave_locked(f, 'a', CHECK, COMMITTED);
+    node_rig_run(&f->rig, 500);
+    assert_string_equal(await(f, ask_for(f, 'a', (struct rpc_request){.method = RPC_REGISTER_GET})),
+                        "");
+    assert_int_equal(*asks, 0);
+    put(f, 'a', 2);
+    assert_int_equal(*asks, 1);
+}
+
 static bool status_says(struct fixture *f, unsigned machine, const char *words)
 {
     return answer_has(f, node_rig_status(&f->rig, machine), words);
@@ -614,6 +628,7 @@ int main(void)
         TEST(test_small_pages_miss_no_change_that_a_check_has_followed),
         TEST(test_a_follower_gets_the_expiry_of_a_register_that_was_checked),
         TEST(test_the_wait_for_a_lock_is_counted_while_it_lasts),
+        TEST(test_the_home_is_asked_only_about_an_intent_that_is_in_the_way),
     };
 
     if (hash_start() < 0)
