@@ -5,7 +5,7 @@
 #include "proto/msgpack/write.h"
 #include "tests/sim/world/cluster.h"
 
-enum { BEAT_US_MAX = 20000 };
+enum { BEAT_US_MAX = 20000, HOT_PER_MILLION = 250000 };
 
 void transactions_init(struct sim_cluster *cluster)
 {
@@ -79,21 +79,31 @@ bool transactions_draw_and_issue(struct sim_cluster *cluster, unsigned client)
             item->op = registers_order(cluster, client, key, RPC_REGISTER_GET).op;
         else
             make_item(prng, registers->clients[client].seen[key].version, &item->op);
+        if (!order.reads && prng_chance(prng, HOT_PER_MILLION))
+            order.hot |= 1U << key;
     } while (keys != 0 && prng_chance(prng, order.count == 1 ? 900000 : 500000));
     transactions_issue(cluster, &order);
     return true;
 }
 
-/* The registers' names are sorted like their numbers, so the highest key is the home. */
+/* The item with the highest rank is the home. The registers' names are sorted like their numbers.
+ */
+static unsigned rank_of(const struct transaction_order *order, unsigned index)
+{
+    const unsigned key = order->items[index].key;
+
+    return (order->hot >> key & 1) * REGISTER_KEYS + key;
+}
+
 void transactions_issue(struct sim_cluster *cluster, const struct transaction_order *order)
 {
     struct buffer *all = &cluster->transactions.all;
-    struct sim_transaction made = {.reads = order->reads, .count = order->count};
+    struct sim_transaction made = {.reads = order->reads, .count = order->count, .hot = order->hot};
     const unsigned number = (unsigned)(all->size / sizeof(made)) + 1;
     struct register_order request = order->items[0];
 
     for (unsigned i = 0; i < order->count; i++)
-        if (order->items[i].key > order->items[made.home].key)
+        if (rank_of(order, i) > rank_of(order, made.home))
             made.home = i;
     for (unsigned i = 0; i < order->count; i++) {
         struct history_op op = order->items[i].op;
@@ -128,7 +138,7 @@ static void pack_change(const struct history_op *op, struct map_writer *map)
         pack_uint(pack_key(map, "ttl_ms"), op->ttl_ms);
 }
 
-static void pack_item(unsigned key, const struct history_op *op, struct buffer *items)
+static void pack_item(unsigned key, bool hot, const struct history_op *op, struct buffer *items)
 {
     struct map_writer map = pack_map_open(items);
 
@@ -141,6 +151,8 @@ static void pack_item(unsigned key, const struct history_op *op, struct buffer *
         pack_bool(pack_key(&map, "if_absent"), true);
     if (op->condition == HISTORY_IF_EXISTS)
         pack_bool(pack_key(&map, "if_exists"), true);
+    if (hot)
+        pack_bool(pack_key(&map, "hot"), true);
     pack_map_close(&map);
 }
 
@@ -152,8 +164,11 @@ void transactions_encode(struct sim_cluster *cluster, unsigned number, struct rp
     const struct sim_transaction *txn = transaction_numbered(cluster, number);
 
     pack_array(&items, txn->count);
-    for (unsigned i = 0; i < txn->count; i++)
-        pack_item(txn->items[i].key, transaction_op(cluster, number, i), &items);
+    for (unsigned i = 0; i < txn->count; i++) {
+        const unsigned key = txn->items[i].key;
+
+        pack_item(key, txn->hot >> key & 1, transaction_op(cluster, number, i), &items);
+    }
     request->id = number;
     request->method = txn->reads ? RPC_REGISTER_SNAPSHOT : RPC_REGISTER_COMMIT;
     request->value = buffer_bytes(&items);

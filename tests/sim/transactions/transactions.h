@@ -22,6 +22,7 @@ struct sim_transaction {
     struct sim_item {
         unsigned key, op;   /* `op` is its index in that register's history */
     } items[REGISTER_KEYS]; /* in the client's order */
+    unsigned hot;           /* by bit: the keys whose items are marked */
     unsigned home;          /* the index of the item that decides */
     /* What its client was told. `loser` is the index that a conflict has named. */
     enum history_outcome outcome;
@@ -53,6 +54,7 @@ struct sim_transactions {
 struct transaction_order {
     bool reads;
     unsigned count;
+    unsigned hot; /* as in struct sim_transaction */
     /* The first has the client, the node, the timeout and the retries, and says whether there is an
      * id. The id itself is that of the home. */
     struct register_order items[REGISTER_KEYS];
