@@ -64,6 +64,11 @@ struct shoal_op {
     uint64_t ttl_ms;          /* put, add; 0: never expires; a put also takes SHOAL_TTL_KEEP */
     bool has_min, has_max;    /* add: whether `min` and `max` are given */
     int64_t min, max;
+    /* Many commits share this register, so it shall decide them, and not be locked. Without such an
+     * op, the library takes the only add of a usual order for that register. A node of 0.15 does
+     * not get a commit with `hot`, which then fails as `refused`, with the reason `lacks_feature`.
+     */
+    bool hot;
 };
 
 /* COMMITS. If all conditions hold and all sums stay within their bounds, a commit makes all its

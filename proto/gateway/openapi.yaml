@@ -684,7 +684,9 @@ components:
       description: >-
         It has a change (`put`, `add` or `delete`), a condition (`if_match`, `if_absent` or `if_exists`), or one of
         each. `if_match` takes a version, where 0 stands for absent. `min` and `max` go with `add`, `ttl_ms` with
-        `put` or `add`, and `keep_ttl` with `put`. No member may be null or false.
+        `put` or `add`, and `keep_ttl` with `put`. No member may be null or false. `hot` says that many commits share
+        this register, which then decides the commit and is not locked. Without it, the gateway takes the only `add`
+        of a usual order for that register.
       type: object
       required: [bucket, key]
       additionalProperties: false
@@ -701,6 +703,7 @@ components:
         max: *amount
         ttl_ms: *amount
         keep_ttl: *flag
+        hot: *flag
     Results:
       type: object
       required: [results]

@@ -39,6 +39,10 @@ type Op struct {
 	fieldCount int
 	expiry     expiry
 	puts       bool
+	adds       bool
+	ifAbsent   bool // or it needs the version 0
+	subtracts  bool
+	hot        bool
 	writes     bool
 	given      optionSet
 	err        *Error
@@ -59,7 +63,9 @@ func OpPut(registers *Registers, key string, value []byte, opts ...Option) Op {
 // [Client.Transact], which begins again after each change.
 func OpAdd(registers *Registers, key string, amount int64, opts ...Option) Op {
 	change := appendInt(appendName(nil, "add"), amount)
-	return newOp("OpAdd", Name{registers, key}, change, opts, ofConditions|1<<optTTL|1<<optMin|1<<optMax)
+	op := newOp("OpAdd", Name{registers, key}, change, opts, ofConditions|1<<optTTL|1<<optMin|1<<optMax)
+	op.adds, op.subtracts = true, amount < 0
+	return op
 }
 
 // OpDelete is like [Registers.Delete]. It takes [IfVersion] or [IfExists].
@@ -80,6 +86,14 @@ func OpCheck(registers *Registers, key string, condition Option) Op {
 	return op
 }
 
+// Hot returns a copy which says that many commits share this register. It then decides the commit, and is not
+// locked. Without such an op, the client takes the only [OpAdd] of a usual order for that register. Hot needs
+// nodes of Shoal 1.0.
+func (op Op) Hot() Op {
+	op.hot = true
+	return op
+}
+
 // newOp takes the change as one encoded field, or nil.
 func newOp(call string, name Name, change []byte, opts []Option, allowed optionSet) Op {
 	op := Op{name: name, fields: change, fieldCount: oneIf(change != nil), writes: change != nil}
@@ -94,6 +108,7 @@ func newOp(call string, name Name, change []byte, opts []Option, allowed optionS
 	if bits.OnesCount64(uint64(op.given&ofConditions)) > 1 {
 		op.err = badRequest("%s takes only one of the conditions IfVersion, IfAbsent and IfExists", call)
 	}
+	op.ifAbsent = o.on(optIfAbsent) || o.has(optIfMatch) && !o.on(optIfMatch)
 	op.expiry, o.set = o.expiry(), o.set&^ofExpiry
 	encoded := o.appendTo(nil)
 	_, count, headBytes := head(encoded)
@@ -105,7 +120,7 @@ func newOp(call string, name Name, change []byte, opts []Option, allowed optionS
 func (op Op) ifVersion(version uint64) Op {
 	fields := op.fields[:len(op.fields):len(op.fields)] // Appending must not touch the caller's op.
 	op.fields = appendInt(appendName(fields, optionNames[optIfMatch].wire), int64(version))
-	op.fieldCount++
+	op.fieldCount, op.ifAbsent = op.fieldCount+1, version == 0
 	return op
 }
 
@@ -142,7 +157,10 @@ func (op *Op) check(c *Client) *Error {
 }
 
 func (op *Op) appendTo(b []byte) []byte {
-	b = appendMap(b, 2+op.fieldCount+bits.OnesCount64(uint64(op.expiry.set)))
+	b = appendMap(b, 2+op.fieldCount+bits.OnesCount64(uint64(op.expiry.set))+oneIf(op.hot))
+	if op.hot {
+		b = append(appendName(b, "hot"), 0xc3) // true
+	}
 	if op.expiry.set&(1<<optTTL) != 0 {
 		b = appendInt(appendName(b, optionNames[optTTL].wire), op.expiry.ttlMS)
 	}

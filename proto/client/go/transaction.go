@@ -132,18 +132,24 @@ func (c *Client) readsOf(names []Name) ([]Op, *Error) {
 	return reads, err
 }
 
-// withItems returns a copy of the request that has these items. It is addressed to the last register in
-// byte order, because that one decides the transaction.
+func appendItems(items []Op) []byte {
+	b := appendArray(nil, len(items))
+	for i := range items {
+		b = items[i].appendTo(b)
+	}
+	return b
+}
+
+// withItems returns a copy of the request that has these items. It is addressed to their home, because that
+// register decides the transaction.
 func (whole *request) withItems(items []Op) *request {
 	r := *whole
 	r.options.set &^= ofExpiry // Those of Transact are for its ops.
-	r.more = appendArray(nil, len(items))
-	for i := range items {
-		r.more = items[i].appendTo(r.more)
-		if its := items[i].register(); its.bucket > r.bucket || its.bucket == r.bucket && its.key > r.key {
-			r.bucket, r.key = its.bucket, its.key
-		}
+	if marked := withMark(items); marked != nil {
+		r.unmarked, items = items, marked
 	}
+	home := homeOf(items)
+	r.more, r.hot, r.bucket, r.key = appendItems(items), home.hot, home.register().bucket, home.name.key
 	return &r
 }
 
@@ -290,14 +296,18 @@ func (e *Error) ofItem(noun string, index int) *Error {
 // transactionLimits are those that a node has told in its answer to hello.
 type transactionLimits struct{ items, bytes int }
 
-// checkTransaction keeps a transaction from a node whose limits it exceeds. Such a node may close the
+// checkTransaction keeps a transaction from a node that cannot take it. Beyond its limits, a node may close the
 // connection without an answer, which would leave the outcome of a commit open.
-func (k *conn) checkTransaction(items value) (err *Error) {
+func (k *conn) checkTransaction(items value, hot bool) (err *Error) {
 	switch limits := k.transactionLimits; {
 	case limits.items > 0 && items.len() > limits.items:
 		err = newError("too_large", "the transaction has %d registers, but the limit is %d", items.len(), limits.items)
 	case limits.bytes > 0 && len(items) > limits.bytes:
 		err = newError("too_large", "the transaction has %d bytes, but the limit is %d", len(items), limits.bytes)
+	case hot && k.hotItems == hotUnknown:
+		err = newError("refused", "%s is too old for a commit with a hot op: upgrade all nodes to Shoal 1.0 or later",
+			k.node.label)
+		err.Details = map[string]any{"reason": "lacks_feature"}
 	default:
 		return nil
 	}

@@ -93,7 +93,8 @@ static struct shoal_op op_of(const struct rpc_item *item)
                           .version = write->match,
                           .ttl_ms = write->keep_ttl ? SHOAL_TTL_KEEP : write->ttl_ms,
                           .has_min = write->min != INT64_MIN,
-                          .has_max = write->max != INT64_MAX};
+                          .has_max = write->max != INT64_MAX,
+                          .hot = item->hot};
 
     op.min = op.has_min ? write->min : 0;
     op.max = op.has_max ? write->max : 0;

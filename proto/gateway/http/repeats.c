@@ -80,7 +80,8 @@ uint64_t http_change_mask(const struct shoal_change_request *change)
     return add_part(http_plain_mask(&change->options), 'x', change->has_expiry, change->expires_ms);
 }
 
-/* The order of the items counts, because a repeated conflict tells the index of the first one. */
+/* The order of the items counts, because a repeated conflict tells the index of the first one.
+ * `hot` does not count, because naming the item that is marked anyway makes no other commit. */
 uint64_t http_commit_mask(const struct shoal_commit_request *commit)
 {
     uint64_t mask = 0;

@@ -4,6 +4,7 @@
 #include <shoal.h>
 #include <shoal_register.h>
 #include <shoal_transaction.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -161,8 +162,10 @@ static void sizes(void)
     request->size = sizeof(*request);
     ops[1].later = 1;
     CHECK(outcome_of(*request) == SHOAL_E_OPTIONS);
-    request->op_size = sizeof(struct shoal_op) - sizeof(int64_t);
+    request->op_size = offsetof(struct shoal_op, hot); /* as in a program of 0.15 */
     request->op_count = 1;
+    CHECK(ends_with(*request, "", -1));
+    request->op_size = offsetof(struct shoal_op, max);
     CHECK(outcome_of(*request) == SHOAL_E_ARGUMENT);
     CHECK(outcome_of(request_of(NULL, 1)) == SHOAL_E_ARGUMENT);
     CHECK(shoal_snapshot_submit(shoal, &unsized, NULL) == SHOAL_E_ARGUMENT);

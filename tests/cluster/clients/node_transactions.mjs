@@ -124,6 +124,21 @@ const scenarios = {
       console.log(JSON.stringify(await Promise.all(ways.map((how) => transfer(how, padding)))));
     }
   },
+
+  /** test_hot_items.py describes these lines. */
+  async commits() {
+    const opOf = ({ bucket, key, put, add, hot, if_absent: ifAbsent = false, if_match: ifMatch }) => {
+      const options = ifMatch === undefined ? { hot, ifAbsent } : { hot, ifMatch };
+      if (put) return op.put(bucket, key, put, options);
+      return add ? op.add(bucket, key, add, options) : op.check(bucket, key, options);
+    };
+    for await (const line of createInterface({ input: process.stdin })) {
+      const { items, id, read } = JSON.parse(line);
+      const call = read ? db.transact([['orders', read]], () => items.map(opOf))
+        : db.commit(items.map(opOf), { requestId: id && Buffer.from(id, 'hex') });
+      console.log(JSON.stringify(await call.then(() => ['ok', '', false], (error) => [error.code, error.message, error.mayApply])));
+    }
+  },
 };
 
 await scenarios[scenario]();

@@ -6,6 +6,7 @@ program. test_upgrade.py checks that old programs also get the same results."""
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 
@@ -26,7 +27,11 @@ HARMLESS = [
     'export type Consistency = Word<',  # It has gained `sloppy_quorum`, and only options have this type.
     '< extends UpdateOptions',  # These interfaces omit only its new member `keepTtl`.
     'Client has lost or changed transact<',  # Its options have gained `ttlMs` and `keepTtl`.
+    'OpCheckOptions has lost or changed',  # It has gained the optional `hot`.
 ]
+# A struct of libshoal whose size the program passes may grow at its end. These are the new ends, which the
+# comparison cuts off. Empty this list after a release too.
+APPENDED = [('shoal_transaction.h', '    bool hot;\n')]
 # The breaks that the changelog gives a step for. Empty this list after a release too.
 INTENDED = [
     '.drop takes limit by name', 'DropOptions has lost or changed',  # A drop takes no limit.
@@ -57,7 +62,10 @@ def c_probe(headers):
 def compare_c(old, new, scratch):
     """The libraries are built without debugging information, so abidiff gets one probe for each."""
     (scratch / 'probe.c').write_text(c_probe(old))
-    macros = []
+    macros, new = [], shutil.copytree(new, scratch / 'cut', ignore=lambda _, names: [
+        name for name in names if not name.endswith('.h')])
+    for file, members in APPENDED:
+        (new / file).write_text((new / file).read_text().replace(members + '};', '};'))
     for name, headers in ('old.so', old), ('new.so', new):
         done = subprocess.run(['gcc', '-g', '-shared', '-fPIC', '-I', headers, 'probe.c', '-o', name],
                               cwd=scratch, capture_output=True, text=True)

@@ -3,6 +3,7 @@
 
 #include "proto/base/memory.h"
 #include "proto/client/lib/sized.h"
+#include "proto/client/lib/transactions/home.h"
 #include "proto/client/lib/ttl.h"
 #include "proto/msgpack/read.h"
 
@@ -76,6 +77,8 @@ static void pack_op(const struct shoal_op *op, struct buffer *packed)
 {
     struct map_writer map = pack_map_open(packed);
 
+    if (op->hot) /* first, for transactions_unmark */
+        pack_bool(pack_key(&map, "hot"), true);
     pack_bin(pack_key(&map, "bucket"), bytes_in(op->bucket));
     pack_bin(pack_key(&map, "key"), bytes_in(op->key));
     if (op->action == SHOAL_OP_PUT)
@@ -101,15 +104,15 @@ static void pack_op(const struct shoal_op *op, struct buffer *packed)
     pack_map_close(&map);
 }
 
-/* The last register in the order of buckets and keys decides a transaction. */
-static void keep_last_name(const struct shoal_op *op, struct shoal_register_request *home)
+void transactions_unmark(struct pending *pending)
 {
-    const int order = bytes_compare(bytes_in(op->bucket), bytes_in(home->bucket));
+    enum { MARK_SIZE = sizeof("\xa3hot\xc3") - 1 };
+    struct bytes *items = &pending->request.value;
+    uint8_t *map = pending->memory + (items->data - pending->memory) + pending->mark_at;
 
-    if (order > 0 || (order == 0 && bytes_compare(bytes_in(op->key), bytes_in(home->key)) > 0)) {
-        home->bucket = op->bucket;
-        home->key = op->key;
-    }
+    map[0]--; /* an item has so few fields that this byte counts them */
+    items->size -= MARK_SIZE;
+    memmove(map + 1, map + 1 + MARK_SIZE, items->size - pending->mark_at - 1);
 }
 
 /* This only bounds the memory. The limits of a transaction are the node's, and apply when it is
@@ -121,11 +124,25 @@ static int check_room(size_t size)
     return size <= PACKED_SIZE_LARGE || mem_available(2 * size) ? 0 : -ENOMEM;
 }
 
-static int pack_items(enum shoal_method method, struct items items, struct buffer *packed,
-                      struct shoal_register_request *home)
+static int find_home(enum shoal_method method, struct items items, struct home *home)
 {
     if (!items.first || items.count == 0 || items.count > UINT32_MAX)
         return SHOAL_E_ARGUMENT;
+    for (size_t i = 0; i < items.count; i++) {
+        struct shoal_op op;
+        const int r = read_item(method, items, i, &op);
+
+        if (r)
+            return r;
+        home_consider(home, &op);
+    }
+    return 0;
+}
+
+/* Marks the item that home.h chooses. `ret_mark_at` gets the place of that item in `packed`. */
+static int pack_items(enum shoal_method method, struct items items, const struct home *home,
+                      struct buffer *packed, uint32_t *ret_mark_at)
+{
     pack_array(packed, (uint32_t)items.count);
     for (size_t i = 0; i < items.count; i++) {
         struct shoal_op op;
@@ -135,23 +152,32 @@ static int pack_items(enum shoal_method method, struct items items, struct buffe
             r = check_room(packed->size + op.value.size);
         if (r)
             return r;
+        if (op.action == SHOAL_OP_ADD && home_marks_add(home)) {
+            op.hot = true;
+            *ret_mark_at = (uint32_t)packed->size;
+        }
         pack_op(&op, packed);
-        keep_last_name(&op, home);
     }
     return 0;
 }
 
-/* `home` has the options of the whole transaction, and gets the name of its deciding register. */
+/* `whole` has the options of the transaction, and gets the name of its home. */
 static int add(struct pending_table *table, enum shoal_method method, struct items items,
-               struct shoal_register_request *home, uint64_t now_us, struct pending **ret_pending)
+               struct shoal_register_request *whole, uint64_t now_us, struct pending **ret_pending)
 {
     CLEANUP(buffer_fini) struct buffer packed = {0};
+    struct home home = {0};
     struct shoal_request plain;
     struct bytes copy;
-    int r = pack_items(method, items, &packed, home);
+    uint32_t mark_at = 0;
+    int r = find_home(method, items, &home);
 
     if (r == 0)
-        r = pending_check_register(home, &plain);
+        r = pack_items(method, items, &home, &packed, &mark_at);
+    whole->bucket = home_op(&home)->bucket;
+    whole->key = home_op(&home)->key;
+    if (r == 0)
+        r = pending_check_register(whole, &plain);
     if (r)
         return r;
     plain.method = method;
@@ -161,6 +187,11 @@ static int add(struct pending_table *table, enum shoal_method method, struct ite
         return r;
     (*ret_pending)->request.value = copy;
     (*ret_pending)->read = READ_NONE;
+    (*ret_pending)->mark_at = mark_at;
+    if (home_marks_add(&home))
+        (*ret_pending)->mark = MARK_WANTED;
+    else if (home.last.hot)
+        (*ret_pending)->mark = MARK_FINAL;
     return 0;
 }
 

@@ -2,11 +2,22 @@
  *
  * Keeps a transaction from a node whose limits it exceeds, according to its `hello`. Such a node
  * might close the connection instead of answering. That would hit the connection's other requests
- * too, and leave the commit's outcome in doubt. */
+ * too, and leave the commit's outcome in doubt.
+ *
+ * Likewise, a node of 0.15 gets no commit with a hot item. The library's own mark (home.h) stays
+ * only if all members know it. That is decided once, before the first attempt, because all attempts
+ * must have the same home. */
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
+#include "proto/msgpack/tree.h"
+
+void support_note_hello(struct link *link, const msgpack_object *hello);
 
 /* Returns whether the transaction may be sent on this link. If not, it has failed. */
 MUST_CHECK bool support_admits(struct client_turn *turn, struct pending *pending,
                                struct link *link);
+/* Returns whether this result is that of a `hello` which was sent in place of a commit. That commit
+ * then waits for a link again. */
+MUST_CHECK bool support_takes_hello(struct client_turn *turn, struct pending *pending,
+                                    struct link *link, const struct rpc_response *response);

@@ -10,7 +10,7 @@ import { KNOWN, literal, protocolOptions, toBytes, toInt64 } from './options.js'
 /** @import { Options } from './options.js' */
 /** @typedef {ReturnType<typeof BucketRegisters.inside>} Handle */
 
-const FLAGS = ['ifAbsent', 'ifExists', 'keepTtl'];
+const FLAGS = ['ifAbsent', 'ifExists', 'keepTtl', 'hot'];
 
 /** Its fields are private, so that a logged op shows no value. */
 export class Op {
@@ -91,7 +91,7 @@ function fieldsOf(kind, handle, options) {
     }
   }
   const fields = protocolOptions(kind, handle ? handle.options(kind, own) : own);
-  for (const flag of ['if_absent', 'if_exists', 'keep_ttl']) {
+  for (const flag of ['if_absent', 'if_exists', 'keep_ttl', 'hot']) {
     if (!fields[flag]) delete fields[flag]; // nodes take these only if they are true
   }
   return fields;

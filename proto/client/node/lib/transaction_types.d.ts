@@ -7,7 +7,13 @@ import type {
 /** The timeout of a commit, and how to repeat it: with the same ops and the same `requestId`, which implies `retry`. */
 export type CommitOptions = TimeoutOptions & RepeatOptions;
 /** The condition of `op.check`, which needs exactly one. */
-export type OpCheckOptions = Pick<RegisterPutOptions, 'ifMatch' | 'ifAbsent' | 'ifExists'>;
+export type OpCheckOptions = Pick<RegisterPutOptions, 'ifMatch' | 'ifAbsent' | 'ifExists'> & {
+  /**
+   * Says that many commits share this register, which then decides the commit and is not locked. Without this option, the
+   * client takes the only `add` of a usual order for that register. It needs nodes of Shoal 1.0.
+   */
+  hot?: boolean;
+};
 /** The condition and expiry of `op.put`. */
 export type OpPutOptions = OpCheckOptions & Pick<RegisterPutOptions, 'ttlMs' | 'keepTtl'>;
 /** The bounds, condition and expiry of `op.add`. */

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { now } from './clock.js';
 import { Conflict, ShoalError, errorOf } from './errors.js';
 import { refuseOwnWrite, runOn } from './functions.js';
+import { homeOf, itemToMark } from './home.js';
 import { placesOf, toOps, toReads } from './ops.js';
 import { checkTimeout, protocolOptions } from './options.js';
 import { RegisterWrite } from './register_write.js';
@@ -15,7 +16,7 @@ import { inTime, registerOf } from './registers.js';
 /** @import { Options } from './options.js' */
 /** @import { Callers } from './register_write.js' */
 /** @import { Request } from './request.js' */
-/** @typedef {{bucket: Buffer, key: Buffer, put?: Buffer}} Item */
+/** @typedef {{bucket: Buffer, key: Buffer, put?: Buffer, add?: number | bigint, if_match?: number | bigint, hot?: true}} Item */
 
 // `transact` begins no further round in this last part of its time, because a commit that times out leaves its
 // outcome unknown.
@@ -32,20 +33,16 @@ function pauseMs(roundMs, leftMs) {
   return Math.random() * Math.min(PAUSE_ROUNDS * roundMs, PAUSE_MS_MAX, leftMs / 4);
 }
 
-/** The register that sorts last decides a transaction. @param {Item[]} items @returns {[Buffer, Buffer]} */
-function homeOf(items) {
-  const { bucket, key } = items.reduce((a, b) => (a.bucket.compare(b.bucket) || a.key.compare(b.key)) > 0 ? a : b);
-  return [bucket, key];
-}
-
-/** Why the node's limits rule the transaction out, if they do. @param {Connection} connection @param {Item[]} items */
-function obstacleAt({ limits }, items) {
+/** Why the node cannot take the transaction, if it cannot. @param {Connection} connection @param {Item[]} items */
+function obstacleAt({ limits, hotItems, node }, items) {
   const bytes = items.reduce((sum, { bucket, key, put }) => sum + bucket.length + key.length + (put?.length ?? 0), 0);
   for (const [unit, amount] of Object.entries({ items: items.length, bytes })) {
     const limit = limits[`transaction_${unit}`];
     if (amount > limit) return errorOf('too_large', `the transaction has ${amount} ${unit}, but the limit is ${limit}`);
   }
-  return undefined;
+  if (hotItems !== undefined || !items.some(({ hot }) => hot)) return undefined;
+  return errorOf('refused', `${node.label} is too old for a commit with a hot op: upgrade all nodes to Shoal 1.0 or later`,
+    { reason: 'lacks_feature' });
 }
 
 /** Makes the error of one item name its op by its place in the caller's list. @param {ShoalError} error @param {Op[]} ops @param {number} place */
@@ -182,7 +179,16 @@ export class Transactions {
     refuseOwnWrite(this.#callers,
       ({ bucket, key }) => ops.some((op) => op.writes && op.bucket.equals(bucket) && op.key.equals(key)));
     const items = ops.map(({ item }) => item);
-    return this.#request(options).transaction(homeOf(items), (connection) => obstacleAt(connection, items))
+    let toMark = itemToMark(items);
+    const { bucket, key } = toMark ?? homeOf(items);
+    /** The first node decides about the mark, because all attempts must have the same home. @param {Connection} connection */
+    const prepare = async (connection) => {
+      if (toMark && connection.hotItems === false) await connection.hello({}); // the upgrade may have ended since
+      if (toMark && connection.hotItems) toMark.hot = true;
+      toMark = undefined;
+      return obstacleAt(connection, items);
+    };
+    return this.#request(options).transaction([bucket, key], prepare)
       .register(method, [items], resultOf, method === 'register_commit' ? new RegisterWrite(this.#callers) : undefined);
   }
 }

@@ -61,6 +61,8 @@ func main() {
 		choices(lines)
 	case "calls":
 		calls(lines)
+	case "commits":
+		commits(lines)
 	case "follow":
 		follow(lines)
 	case "follow-simply":
