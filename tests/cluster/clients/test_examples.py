@@ -237,6 +237,18 @@ assert refused(place_order, 'order 17', {'jam': 1}) and refused(place_order, 'ne
 assert stock.get('jam').value == 0 and place_order('new', {'bread': 1, 'tea': 1}) == 'too little tea'
 """
 
+SOLD_OUT = """
+from concurrent.futures import ThreadPoolExecutor
+from sale import buy, events, inventory, purchases
+
+inventory.put('hat', 10)
+with ThreadPoolExecutor(8) as pool:
+    answers = list(pool.map(lambda number: buy(f'hat {number // 2}', 'eve', 'hat'), range(40)))
+assert answers[::2] == answers[1::2] and answers.count('bought') == 20, answers
+assert inventory.get('hat').value == 0 and buy('no hat', 'eve', 'misspelt') == 'sold out'
+assert len(list(purchases.scan(prefix='hat'))) == len(list(events.scan(prefix='hat'))) == 10
+"""
+
 LOST_LOCK = INTERRUPTING + """
 from fenced import db, publish, reports
 
@@ -348,6 +360,13 @@ def test_the_transactions_stay_right_if_a_client_dies_or_is_overtaken_at_any_ste
         reader.program(f'{name}.py', snippet(TRANSACTIONS, 'python', heading))
     for program in INTERRUPTED_TRANSFERS, INTERRUPTED_ADDRESSES, REPEATED_ORDERS, LOST_LOCK:
         reader.program('interrupted.py', program)
+
+
+def test_the_flash_sale_sells_each_item_once(cluster):
+    node, = cluster.start('a', partitions=16)
+    reader = LocalReader(cluster.directory, node.address)
+    reader.program('sale.py', snippet(RECIPES, 'python', '## A flash sale'))
+    reader.program('sold_out.py', SOLD_OUT)
 
 
 def test_the_outbox_and_the_backfill_stay_right_if_they_die_or_are_overtaken_at_any_step(cluster):
