@@ -321,9 +321,9 @@ void transactions_begin(struct requests *requests, struct client *client,
         requests_refuse(requests, client->id, decoded, why.error, why.message);
         return;
     }
-    txn = transaction_new(requests,
-                          decoded->method == RPC_REGISTER_SNAPSHOT ? ROLE_SNAPSHOT : ROLE_COMMIT,
-                          count, items.rest.size);
+    txn = transaction_new(
+        requests, rpc_methods[decoded->method].role == AUTH_READ ? ROLE_SNAPSHOT : ROLE_COMMIT,
+        count, items.rest.size);
     txn->request = *decoded;
     txn->request.value = bytes_of(NULL, 0); /* it points into the client's message */
     buffer_append(&txn->block, items.rest.data, items.rest.size);

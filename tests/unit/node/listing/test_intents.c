@@ -582,6 +582,25 @@ static void test_the_home_is_asked_only_about_an_intent_that_is_in_the_way(void 
     assert_int_equal(*asks, 1);
 }
 
+/* The search for abandoned registers sends the same step as a snapshot. */
+static void test_a_peek_ends_an_overdue_intent_that_blocks_nobody(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer items = {};
+    struct fixture *f = formed(state);
+    const struct name name = name_of(f, 'a');
+
+    leave_locked(f, 'a', CHECK, COMMITTED);
+    node_rig_run(&f->rig, 500);
+    pack_array(&items, 1);
+    pack_map(&items, 2);
+    pack_entry_str(&items, "bucket", "b");
+    pack_entry_str(&items, "key", name.text);
+    assert_string_equal(await(f, node_rig_batch(&f->rig, COORDINATOR, RPC_REGISTER_SNAPSHOT,
+                                                buffer_bytes(&items), NULL)),
+                        "");
+    assert_int_equal(node_of(f, GUESTS_PROPOSER)->env.counters.transaction_asks, 1);
+}
+
 static bool status_says(struct fixture *f, unsigned machine, const char *words)
 {
     return answer_has(f, node_rig_status(&f->rig, machine), words);
@@ -629,6 +648,7 @@ int main(void)
         TEST(test_a_follower_gets_the_expiry_of_a_register_that_was_checked),
         TEST(test_the_wait_for_a_lock_is_counted_while_it_lasts),
         TEST(test_the_home_is_asked_only_about_an_intent_that_is_in_the_way),
+        TEST(test_a_peek_ends_an_overdue_intent_that_blocks_nobody),
     };
 
     if (hash_start() < 0)
