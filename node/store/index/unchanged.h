@@ -14,14 +14,14 @@
 struct entry;
 
 /* The `state` of a register that has never had a value. */
-constexpr uint64_t STATE_UNWRITTEN = 0;
+enum { STATE_UNWRITTEN = 0 };
 
 /* Since when a register's record has had its state. */
 struct state_age {
     uint64_t sequence; /* of the record that this describes */
     uint64_t state;
-    uint64_t first : 62; /* the sequence number of the first record with this state, or 0 if the
-                            register has had no other state */
+    /* The sequence number of the first record with this state, or 0 if it was never written. */
+    uint64_t first : 62;
     uint64_t pending : 1, replaced : 1;
 };
 

@@ -345,12 +345,12 @@ static void test_small_pages_miss_no_change_that_a_check_has_followed(void **sta
     char wanted[2 * 26] = "";
 
     f->rig.filter = NULL;
-    for (char letter = 'a'; letter < 'z'; letter++) {
-        put(f, letter, 2);
+    for (int letter = 'a'; letter < 'z'; letter++) {
+        put(f, (char)letter, 2);
         (void)snprintf(wanted + strlen(wanted), 3, "%c2", letter);
     }
-    for (char letter = 'a'; letter < 'z'; letter++)
-        leave_locked(f, letter, CHECK, COMMITTED);
+    for (int letter = 'a'; letter < 'z'; letter++)
+        leave_locked(f, (char)letter, CHECK, COMMITTED);
     follower.set |= RPC_OPTION_LIMIT;
     follower.limit = 1;
     assert_string_equal(follow(f), wanted);
