@@ -37,8 +37,8 @@ Shape = Callable[[str, int], list[Any]]  # makes a commit from a new key and the
 numbers = itertools.count()
 
 # Each op is a verb, a bucket and a kind of key. A `busy` key is shared by all callers, a `quiet` one belongs
-# to one caller, and a `new` one to one commit. `take` adds -1. The order of the buckets' names matters.
-# Where a bar separates two commits, half of the callers make each.
+# to one caller, and a `new` one to one commit. `take` adds -1, and `book` adds 1 with a `max`. The order of
+# the buckets' names matters. Where a bar separates two commits, half of the callers make each.
 SHAPES = [
     'create orders new, take stock busy',
     'create orders new, take inventory busy',
@@ -48,6 +48,9 @@ SHAPES = [
     'create orders new, add credit quiet',
     'create orders new, put outbox new, add credit new',
     'create orders new, put outbox new, take credit quiet',
+    'create orders new, put outbox new, take credit new',
+    'create orders new, put outbox new, book attendance busy',
+    'create orders new, put outbox new, book attendance new',
     'take credit quiet, put total busy',
     'take credit quiet, check veto busy',
     'create orders new, take credit quiet, put total busy',
@@ -61,7 +64,8 @@ SHAPES = [
 VERBS: dict[str, Callable[[str, str], Any]] = {
     'create': functools.partial(op.put, value='x', if_absent=True),
     'put': functools.partial(op.put, value='x'), 'check': functools.partial(op.check, if_absent=True),
-    'add': op.add, 'take': functools.partial(op.add, amount=-1)}
+    'add': op.add, 'take': functools.partial(op.add, amount=-1),
+    'book': functools.partial(op.add, max=PLENTY)}
 
 
 def ops_of(shape: str, key: str, caller: int) -> list[Any]:
