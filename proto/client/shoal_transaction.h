@@ -65,9 +65,9 @@ struct shoal_op {
     bool has_min, has_max;    /* add: whether `min` and `max` are given */
     int64_t min, max;
     /* Many commits share this register, so it shall decide them, and not be locked. Without such an
-     * op, the library takes the only add of a usual order for that register. A node of 0.15 does
-     * not get a commit with `hot`, which then fails as `refused`, with the reason `lacks_feature`.
-     */
+     * op, the library takes the only add of a usual order for that register. A commit with `hot`,
+     * or with such an add and `retry_of`, goes only to nodes of 1.0. If there is none, it fails as
+     * `refused`, with the reason `lacks_feature`. */
     bool hot;
 };
 

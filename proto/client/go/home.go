@@ -5,25 +5,6 @@ package shoal
 // This file says which op of a transaction is its home. All libraries must choose alike, because any of them
 // may repeat a commit (client-calls.md, "The hot op").
 
-// hotItems is what a node has told in its answer to hello.
-type hotItems uint8
-
-const (
-	hotUnknown hotItems = iota // The node runs 0.15.
-	hotNotYet                  // It takes the mark, but another member runs 0.15.
-	hotEverywhere
-)
-
-func hotItemsOf(hello value) hotItems {
-	switch told := hello.get("hot_items"); {
-	case told == nil:
-		return hotUnknown
-	case told.bool():
-		return hotEverywhere
-	}
-	return hotNotYet
-}
-
 func (op *Op) comesAfter(other *Op) bool {
 	if op.hot != other.hot {
 		return op.hot
@@ -54,7 +35,7 @@ func withMark(ops []Op) []Op {
 	}
 	pays := creates
 	if len(ops) > 2 {
-		pays = ops[add].subtracts
+		pays = ops[add].subtracts || ops[add].given&(1<<optMax) != 0
 	}
 	if adds != 1 || homeOf(ops).hot || !pays {
 		return nil
@@ -64,24 +45,11 @@ func withMark(ops []Op) []Op {
 	return marked
 }
 
-// settleMark takes the client's own mark back unless all members know it. It decides only once, because all
-// attempts must have the same home. It unlocks c.mu while it waits.
-func (r *request) settleMark(k *conn) *Error {
-	if k.hotItems == hotNotYet { // The upgrade may have ended since.
-		asked := &question{done: make(chan struct{})}
-		k.post("hello", &options{}, now(), func(hello value, err *Error, _ moment) {
-			if asked.err = err; err == nil {
-				k.hotItems = hotItemsOf(hello)
-			}
-			close(asked.done)
-		})
-		if err := r.awaitAnswer(k, asked); err != nil {
-			return err
-		}
-	}
-	if k.hotItems != hotEverywhere {
+// settleMark takes the client's own mark back at a node of 0.15. It decides only once, because all attempts
+// must have the same home.
+func (r *request) settleMark(k *conn) {
+	if r.unmarked != nil && !k.hotItems {
 		r.more, r.hot = appendItems(r.unmarked), false
 	}
 	r.unmarked = nil
-	return nil
 }

@@ -146,7 +146,11 @@ func (whole *request) withItems(items []Op) *request {
 	r := *whole
 	r.options.set &^= ofExpiry // Those of Transact are for its ops.
 	if marked := withMark(items); marked != nil {
-		r.unmarked, items = items, marked
+		// An id of the caller may have been used before, at any node, so the ops alone decide then.
+		if !r.options.has(optRequestID) {
+			r.unmarked = items
+		}
+		items = marked
 	}
 	home := homeOf(items)
 	r.more, r.hot, r.bucket, r.key = appendItems(items), home.hot, home.register().bucket, home.name.key
@@ -304,7 +308,7 @@ func (k *conn) checkTransaction(items value, hot bool) (err *Error) {
 		err = newError("too_large", "the transaction has %d registers, but the limit is %d", items.len(), limits.items)
 	case limits.bytes > 0 && len(items) > limits.bytes:
 		err = newError("too_large", "the transaction has %d bytes, but the limit is %d", len(items), limits.bytes)
-	case hot && k.hotItems == hotUnknown:
+	case hot && !k.hotItems:
 		err = newError("refused", "%s is too old for a commit with a hot op: upgrade all nodes to Shoal 1.0 or later",
 			k.node.label)
 		err.Details = map[string]any{"reason": "lacks_feature"}

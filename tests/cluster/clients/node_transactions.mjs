@@ -127,10 +127,10 @@ const scenarios = {
 
   /** test_hot_items.py describes these lines. */
   async commits() {
-    const opOf = ({ bucket, key, put, add, hot, if_absent: ifAbsent = false, if_match: ifMatch }) => {
+    const opOf = ({ bucket, key, put, add, max, hot, if_absent: ifAbsent = false, if_match: ifMatch }) => {
       const options = ifMatch === undefined ? { hot, ifAbsent } : { hot, ifMatch };
       if (put) return op.put(bucket, key, put, options);
-      return add ? op.add(bucket, key, add, options) : op.check(bucket, key, options);
+      return add ? op.add(bucket, key, add, { ...options, ...max && { max } }) : op.check(bucket, key, options);
     };
     for await (const line of createInterface({ input: process.stdin })) {
       const { items, id, read } = JSON.parse(line);

@@ -25,7 +25,6 @@ pytestmark = [pytest.mark.quick, pytest.mark.usefixtures('patient_clients')]
 Item = dict[str, Any]
 Commit = Callable[..., list[Any]]
 OK = ['ok', '', False]
-OLD = None  # what a node of 0.15 says about `hot_items`
 numbers = itertools.count()
 
 
@@ -100,13 +99,15 @@ each_way = pytest.mark.parametrize('way', [*LIBRARIES, gateway, command_line])
 
 FIELDS = {'create': {'put': 'x', 'if_absent': True}, 'create0': {'put': 'x', 'if_match': 0},
           'put': {'put': 'x'}, 'check': {'if_absent': True}, 'add': {'add': 1}, 'take': {'add': -1},
-          'take_new': {'add': -1, 'if_absent': True}, 'hot': {'put': 'x', 'hot': True},
+          'take_new': {'add': -1, 'if_absent': True}, 'seat': {'add': 1, 'max': 9},
+          'hot': {'put': 'x', 'hot': True},
           'hot_check': {'if_absent': True, 'hot': True}, 'hot_add': {'add': 1, 'hot': True}}
 # The kinds of a commit's items, and those that reach the node with a mark.
 SHAPES = {'take': '', 'create take': 'take', 'create add': 'add', 'create0 take': 'take', 'put take': '',
           'check take': '', 'put take_new': '', 'create put take': 'take', 'check put take': 'take',
           'create put add': '', 'create add take': '', 'create put check': '', 'create hot take': 'hot',
-          'create hot_check take': 'hot_check', 'put hot_add': 'hot_add', 'hot hot_add': 'hot hot_add'}
+          'create hot_check take': 'hot_check', 'put hot_add': 'hot_add', 'hot hot_add': 'hot hot_add',
+          'create put seat': 'seat', 'put seat': ''}
 
 
 def items_of(*kinds: str) -> list[Item]:
@@ -123,12 +124,8 @@ def take_marks(proxy: Proxy) -> list[str]:
             for items, _ in heard]
 
 
-def let_say(proxy: Proxy, hot_items: bool | None) -> None:
-    def edit(result: dict[str, Any]) -> None:
-        if result.pop('hot_items', OLD) is not OLD and hot_items is not OLD:
-            result['hot_items'] = hot_items
-
-    proxy.edit = edit
+def pose_as_0_15(proxy: Proxy, is_old: bool = True) -> None:
+    proxy.hidden = ['hot_items'] * is_old
 
 
 @each_way
@@ -155,7 +152,7 @@ def test_transact_marks_as_commit_does(cluster: Cluster, way: Any) -> None:
 @each_way
 def test_a_node_of_0_15_gets_no_mark(cluster: Cluster, way: Any) -> None:
     proxy, = behind_proxies(cluster, 'a')
-    let_say(proxy, OLD)
+    pose_as_0_15(proxy)
     with way(cluster, proxy) as commit:
         for kinds in itertools.permutations(['create', 'put', 'take']):
             assert commit(items := items_of(*kinds)) == OK and set(take_marks(proxy)) == {''}
@@ -165,42 +162,60 @@ def test_a_node_of_0_15_gets_no_mark(cluster: Cluster, way: Any) -> None:
     assert take_marks(proxy) == []
 
 
-@each_way
-def test_marks_begin_as_soon_as_the_last_member_is_upgraded(cluster: Cluster, way: Any) -> None:
+@pytest.mark.parametrize('way', [*LIBRARIES, gateway])
+def test_an_id_of_the_caller_is_never_sent_without_its_mark(cluster: Cluster, way: Any) -> None:
+    """The libraries take such a commit for a repeat. The gateway tells only about its own attempts."""
     proxy, = behind_proxies(cluster, 'a')
-    let_say(proxy, False)
+    pose_as_0_15(proxy)
     with way(cluster, proxy) as commit:
-        assert commit(items_of('create', 'take')) == OK and set(take_marks(proxy)) == {''}
-        assert commit(items_of('hot', 'take')) == OK and set(take_marks(proxy)) == {'hot'}
-        let_say(proxy, True)
-        assert commit(items_of('create', 'take')) == OK and set(take_marks(proxy)) == {'take'}
-        if way is not command_line:
-            assert commit(items_of('create', 'take')) == OK and not proxy.heard('hello')
+        code, message, may_apply = commit(items_of('create', 'take'), id=uuid7())
+        assert (code, may_apply) == ('refused', way is not gateway) and 'upgrade all nodes' in message
+        assert take_marks(proxy) == []
+        assert commit(items_of('put', 'take'), id=uuid7()) == OK
+
+
+@each_way
+def test_a_marked_commit_finds_the_only_node_of_1_0(cluster: Cluster, way: Any) -> None:
+    """The old nodes are more than the refusals after which other requests give up."""
+    new, *old = behind_proxies(cluster, 'abcde')
+    for proxy in old:
+        pose_as_0_15(proxy)
+    with way(cluster, old[0]) as commit, way(cluster, new) as commit_at_new:
+        for _ in range(6):
+            assert commit(items_of('hot', 'take')) == OK and set(take_marks(new)) == {'hot'}
+        for _ in range(0 if way is command_line else 6):
+            items, request_id = items_of('put', 'take', 'check'), uuid7()
+            items[0]['bucket'] = 'z'  # Without the mark, this would be the home.
+            assert commit(items, id=request_id) == commit_at_new(items, id=request_id) == OK
+            assert set(take_marks(new)) == {'take'}
+            assert new.node.call('register_get', 'take', items[0]['key'])['value'] == b'-1'
+        assert not any(map(take_marks, old))
+        for _ in range(6):
+            assert commit(items_of('create', 'take')) == OK
+        assert set(take_marks(new)) <= {'take'} and not any(any(take_marks(proxy)) for proxy in old)
 
 
 @each_way
 def test_a_repeat_keeps_the_mark_of_its_first_attempt(cluster: Cluster, way: Any) -> None:
     class BreakOnce(dict[str, Any]):
-        """The connection breaks at the next commit, and the node then says `later`."""
+        """The connection breaks at the next commit, and the node then runs the other release."""
 
         def get(self, method: str, _: Any = None) -> Any:
             if method != 'register_commit':
                 return None
             proxy.faults = {}
-            let_say(proxy, later)
+            pose_as_0_15(proxy, not was_old)
             return WITHHOLD
 
     proxy, = behind_proxies(cluster, 'a')
-    for first, later, marked in [(OLD, True, ''), (False, True, ''), (True, False, 'take'),
-                                 (True, OLD, 'take')]:
-        let_say(proxy, first)
+    for was_old in True, False:
+        pose_as_0_15(proxy, was_old)
         proxy.faults = BreakOnce()
         with way(cluster, proxy) as commit:
             code, _, may_apply = commit(items_of('create', 'take'))
         marks = take_marks(proxy)
-        assert set(marks) == {marked}, (first, later)
-        assert (code, may_apply, len(marks) > 1) == (('refused', True, False) if later is OLD else
-                                                     ('ok', False, True))
+        assert (set(marks), len(marks) > 1) == (({''}, True) if was_old else ({'take'}, False))
+        assert (code, may_apply) == (('ok', False) if was_old else ('refused', True))
 
 
 @pytest.mark.slow

@@ -516,18 +516,15 @@ def test_the_tool_shows_what_is_sloppy_or_unsynced_at_a_node_of_0_15(cluster):
     assert check['text'].endswith("default_dw = 0 (at a); the node's release lacks this check (at b, c)")
 
 
-def test_hello_tells_when_commits_may_have_hot_items(cluster):
+def test_a_new_node_takes_hot_items_beside_0_15(cluster):
     nodes = new, *old = start_beside_0_15(cluster, 'abc')
     wait_transactions(nodes)
-    assert new.call('hello')['hot_items'] is False and 'hot_items' not in old[0].call('hello')
+    assert new.call('hello')['hot_items'] is True and 'hot_items' not in old[0].call('hello')
     for number in range(10):  # so that nodes of 0.15 are the proposers of some
         items = [item(f'a{number}', add=1, hot=True), item(f'b{number}', add=1), item(f'c{number}', add=1)]
         new.call('register_commit', items)
         assert [value_at(old[0], each['key']) for each in items] == [b'1'] * 3
     refused('bad_request', "unknown field 'hot'", old[0].call, 'register_commit', items)
-    for node in old:
-        switch(node, SHOALD)
-    wait_until('all say so', lambda: all(node.call('hello')['hot_items'] for node in nodes))
 
 
 def test_an_exact_restore_works_at_a_node_of_0_15(cluster):

@@ -188,9 +188,10 @@ static int add(struct pending_table *table, enum shoal_method method, struct ite
     (*ret_pending)->request.value = copy;
     (*ret_pending)->read = READ_NONE;
     (*ret_pending)->mark_at = mark_at;
-    if (home_marks_add(&home))
+    /* An id of the caller may have been used before, at any node, so the items alone decide. */
+    if (home_marks_add(&home) && !(plain.options.set & SHOAL_OPTION_REQUEST_ID))
         (*ret_pending)->mark = MARK_WANTED;
-    else if (home.last.hot)
+    else if (home_marks_add(&home) || home.last.hot)
         (*ret_pending)->mark = MARK_FINAL;
     return 0;
 }

@@ -2,6 +2,7 @@
 #include "proto/client/lib/transactions/support.h"
 
 #include "proto/client/lib/failure.h"
+#include "proto/client/lib/repeats.h"
 #include "proto/client/lib/reply.h"
 
 #include <inttypes.h>
@@ -20,45 +21,18 @@ void support_note_hello(struct link *link, const msgpack_object *hello)
 
     link->transaction_items_max = limit_of(limits, "transaction_items");
     link->transaction_bytes_max = limit_of(limits, "transaction_bytes");
-    link->hot_items = HOT_UNKNOWN;
-    if (hot && hot->type == MSGPACK_OBJECT_BOOLEAN)
-        link->hot_items = hot->via.boolean ? HOT_EVERYWHERE : HOT_NOT_YET;
+    link->hot_items = hot && hot->type == MSGPACK_OBJECT_BOOLEAN && hot->via.boolean;
 }
 
 static void settle_mark(struct pending *pending, const struct link *link)
 {
-    pending->mark = link->hot_items == HOT_EVERYWHERE ? MARK_FINAL : MARK_NONE;
+    pending->mark = link->hot_items ? MARK_FINAL : MARK_NONE;
     if (pending->mark == MARK_NONE)
         transactions_unmark(pending);
 }
 
-/* A node that has said "not yet" is asked again, because the upgrade may have ended since. */
-static void prepare_mark(struct pending *pending, const struct link *link)
-{
-    if (pending->mark != MARK_WANTED && pending->mark != MARK_ASKING)
-        return;
-    if (link->hot_items == HOT_NOT_YET)
-        pending->mark = MARK_ASKING;
-    else
-        settle_mark(pending, link);
-}
-
-bool support_takes_hello(struct client_turn *turn, struct pending *pending, struct link *link,
-                         const struct rpc_response *response)
-{
-    if (pending->mark != MARK_ASKING)
-        return false;
-
-    CLEANUP(unpacked_fini) struct unpacked unpacked;
-
-    if (unpack_part(&unpacked, response->result))
-        support_note_hello(link, &unpacked.root);
-    settle_mark(pending, link);
-    pending->attempts--;
-    pending_move(&turn->client->pending, pending, PENDING_WAITING);
-    return true;
-}
-
+/* The refusal becomes final only if no node of 1.0 is found. That may be the node at which the last
+ * attempt has failed. */
 static void refuse_mark(struct client_turn *turn, struct pending *pending, unsigned index)
 {
     pending_clear_reply(pending);
@@ -67,12 +41,15 @@ static void refuse_mark(struct client_turn *turn, struct pending *pending, unsig
                "the node is too old for a commit with a hot item: upgrade all nodes to Shoal 1.0 "
                "or later");
     pending->reply.may_apply = pending->maybe_applied;
-    dispatch_finish(turn, pending);
+    pending->avoid = -1;
+    if (!repeats_try_elsewhere(turn, pending, index))
+        dispatch_finish(turn, pending);
 }
 
 bool support_admits(struct client_turn *turn, struct pending *pending, struct link *link)
 {
-    prepare_mark(pending, link);
+    if (pending->mark == MARK_WANTED)
+        settle_mark(pending, link);
 
     const uint64_t count = transactions_item_count(pending);
     const size_t size = pending->request.value.size;
@@ -87,7 +64,7 @@ bool support_admits(struct client_turn *turn, struct pending *pending, struct li
         failure_report(turn, pending, (int)index, rpc_error_text(RPC_TOO_LARGE),
                        "the transaction has %zu bytes, but the limit is %" PRIu64, size,
                        link->transaction_bytes_max);
-    } else if (pending->mark == MARK_FINAL && link->hot_items == HOT_UNKNOWN) {
+    } else if (pending->mark == MARK_FINAL && !link->hot_items) {
         refuse_mark(turn, pending, index);
     } else {
         return true;

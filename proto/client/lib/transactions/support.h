@@ -4,9 +4,9 @@
  * might close the connection instead of answering. That would hit the connection's other requests
  * too, and leave the commit's outcome in doubt.
  *
- * Likewise, a node of 0.15 gets no commit with a hot item. The library's own mark (home.h) stays
- * only if all members know it. That is decided once, before the first attempt, because all attempts
- * must have the same home. */
+ * Likewise, a node of 0.15 gets no commit with a hot item. If the caller has given no id, the
+ * library takes its own mark (home.h) back for such a node. That is decided once, before the first
+ * attempt, because all attempts must have the same home. */
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
@@ -14,10 +14,7 @@
 
 void support_note_hello(struct link *link, const msgpack_object *hello);
 
-/* Returns whether the transaction may be sent on this link. If not, it has failed. */
+/* Returns whether the transaction may be sent on this link. If not, it has failed, or looks for
+ * another node. */
 MUST_CHECK bool support_admits(struct client_turn *turn, struct pending *pending,
                                struct link *link);
-/* Returns whether this result is that of a `hello` which was sent in place of a commit. That commit
- * then waits for a link again. */
-MUST_CHECK bool support_takes_hello(struct client_turn *turn, struct pending *pending,
-                                    struct link *link, const struct rpc_response *response);

@@ -40,7 +40,7 @@ function obstacleAt({ limits, hotItems, node }, items) {
     const limit = limits[`transaction_${unit}`];
     if (amount > limit) return errorOf('too_large', `the transaction has ${amount} ${unit}, but the limit is ${limit}`);
   }
-  if (hotItems !== undefined || !items.some(({ hot }) => hot)) return undefined;
+  if (hotItems || !items.some(({ hot }) => hot)) return undefined;
   return errorOf('refused', `${node.label} is too old for a commit with a hot op: upgrade all nodes to Shoal 1.0 or later`,
     { reason: 'lacks_feature' });
 }
@@ -181,10 +181,13 @@ export class Transactions {
     const items = ops.map(({ item }) => item);
     let toMark = itemToMark(items);
     const { bucket, key } = toMark ?? homeOf(items);
-    /** The first node decides about the mark, because all attempts must have the same home. @param {Connection} connection */
-    const prepare = async (connection) => {
-      if (toMark && connection.hotItems === false) await connection.hello({}); // the upgrade may have ended since
-      if (toMark && connection.hotItems) toMark.hot = true;
+    /**
+     * The first node decides about the mark, because all attempts must have the same home. But an id of the caller may
+     * have been used before, at any node, so the items alone decide then.
+     * @param {Connection} connection
+     */
+    const prepare = (connection) => {
+      if (toMark && (connection.hotItems || options.request_id)) toMark.hot = true;
       toMark = undefined;
       return obstacleAt(connection, items);
     };

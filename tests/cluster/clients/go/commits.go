@@ -19,7 +19,7 @@ import (
 type commitItem struct {
 	Bucket, Key string
 	Put         *string
-	Add         *int64
+	Add, Max    *int64
 	IfAbsent    bool    `json:"if_absent"`
 	IfMatch     *uint64 `json:"if_match"`
 	Hot         bool
@@ -31,6 +31,8 @@ func (item commitItem) op(db *shoal.Client) (op shoal.Op) {
 		condition = shoal.IfAbsent()
 	} else if item.IfMatch != nil {
 		condition = shoal.IfVersion(*item.IfMatch)
+	} else if item.Max != nil {
+		condition = shoal.Max(*item.Max)
 	}
 	switch {
 	case item.Put != nil:

@@ -12,8 +12,7 @@ from .request import RegisterRequest
 class TransactionRequest(RegisterRequest):
     _items: list[Answer]
     _obstacle: ShoalError | None = None  # why the latest attempt was only a ping
-    _to_mark: Answer | None = None  # the item that becomes hot if the first node allows it
-    _asked: Link | None = None  # the latest attempt was a hello on this link, to learn that
+    _to_mark: Answer | None = None  # the item that may become hot at the first attempt
 
     @property
     def bucket(self) -> None:
@@ -35,19 +34,17 @@ class TransactionRequest(RegisterRequest):
         """A node may close the connection at a request that it cannot take, so it gets a ping instead. If
         it answers, its hello still holds. If it has been restarted since, the link breaks, and the request is
         repeated."""
-        # A link that has said False is asked again, because the upgrade may have ended since.
-        self._asked = link if self._to_mark and link.hot_items is False else None
-        if not self._asked:
-            self._settle_mark(link)
+        self._settle_mark(link)
         self._obstacle = self._obstacle_at(link)
-        if not (self._obstacle or self._asked):
+        if not self._obstacle:
             return super().attempt(link, now)
         self.node, self._retry = link.node, self.may_apply
-        return ('hello', ({},)) if self._asked else ('ping', ())
+        return 'ping', ()
 
     def _settle_mark(self, link: Link) -> None:
-        """Decides only once, because all attempts must have the same home."""
-        if self._to_mark and link.hot_items:
+        """Decides only once, because all attempts must have the same home. An id of the caller may have been
+        used before, at any node, so the items alone decide then."""
+        if self._to_mark and (link.hot_items or not self._fresh_id):
             self._to_mark['hot'] = True
         self._to_mark = None
 
@@ -56,7 +53,7 @@ class TransactionRequest(RegisterRequest):
         for unit, amount in ('items', len(self._items)), ('bytes', size):
             if amount > (limit := link.limits.get(f'transaction_{unit}', amount)):
                 return error_of('too_large', f'the transaction has {amount} {unit}, but the limit is {limit}')
-        if link.hot_items is None and any('hot' in item for item in self._items):
+        if not link.hot_items and any('hot' in item for item in self._items):
             return error_of('refused', f'{link.node.label} is too old for a commit with a hot op: upgrade '
                             'all nodes to Shoal 1.0 or later', {'reason': 'lacks_feature'})
         return None
@@ -64,9 +61,8 @@ class TransactionRequest(RegisterRequest):
     def _results(self) -> Plan[list[Register] | bool]:
         call = self.method, (self._items,), self._options
         answer = yield call
-        if self._asked:
-            self._asked.hot_items = answer.get('hot_items')
-            self._settle_mark(self._asked)
+        while self.node and self._obstacle and self._obstacle.code == 'refused':  # another node may be newer
+            self.refusals[self.node] = self._obstacle
             answer = yield call
         if self._obstacle:
             raise self._obstacle
