@@ -7,13 +7,16 @@ import itertools
 import json
 import random
 import shutil
+import subprocess
+import time
 
 import pytest
 
 from harness import redis_port
 from harness.backups import Backups
 from harness.client_rules import CLIENTS, execute
-from harness.cluster import REQUEST_TIMEOUT_MS, Refused, mounted, refused, wait_until, wait_voting, wait_whole
+from harness.cluster import (REQUEST_TIMEOUT_MS, SHOAL, TOOL_S, Refused, mounted, refused, wait_until,
+                             wait_voting, wait_whole)
 from harness.exports import tool
 from harness.python_client import shoal
 
@@ -136,6 +139,22 @@ def test_only_listings_stop_at_registers_that_full_disks_leave_undecided(cluster
         monkeypatch.setenv('SHOALD', str(program))
         clear(language, program)
         assert tool(a, 'list', 'b', '--registers', *at_a).stdout == ''
+
+
+def test_a_backup_waits_long_only_for_its_first_undecided_register(cluster):
+    with contextlib.ExitStack() as stack:
+        nodes, disks = start_on_small_disks(cluster, stack)
+        names = proposed_by(nodes[0], 'b') + proposed_by(nodes[0], 'c')
+        for _ in range(20):  # The first puts after a start may not leave the ballots with a.
+            for name in names:
+                nodes[0].call('register_put', *name, 'old')
+            time.sleep(.05)
+        leave_undecided(nodes, disks, names)
+        done = subprocess.run(  # The harness would give it a --timeout-ms.
+            [SHOAL, 'backup', cluster.directory / 'backups', '--r', 'all', '--retry-seconds', '0',
+             '--node', nodes[0].address], capture_output=True, text=True, timeout=TOOL_S, check=False)
+        assert done.returncode == 3 and done.stderr.count('timeout_ms was 5000') == 1, done
+        assert 'timeout_ms was 1000' in done.stderr, done
 
 
 def test_exports_and_backups_say_that_they_may_lack_registers(cluster):
