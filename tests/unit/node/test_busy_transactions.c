@@ -505,6 +505,30 @@ static void test_commits_with_slow_rounds_need_one_attempt_each(void **state)
     assert_int_equal(attempts(f) - before, 3);
 }
 
+static void stall_all_syncs(struct fixture *f, bool stall)
+{
+    for (unsigned i = 0; i < 3; i++)
+        f->rig.machines[i].syncs_stall = stall;
+    node_rig_release(&f->rig);
+}
+
+static void test_one_stall_of_many_writes_adds_little_patience(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+    char key[16];
+
+    stall_all_syncs(f, true);
+    for (unsigned i = 0; i < 90; i++) {
+        (void)snprintf(key, sizeof(key), "w%u", i);
+        (void)node_rig_put_register(&f->rig, i % 3, key, text("0"));
+    }
+    node_rig_run(&f->rig, 900);
+    stall_all_syncs(f, false);
+    node_rig_run(&f->rig, 3000);
+    for (unsigned i = 0; i < 3; i++)
+        assert_in_range(node_of(f, i)->requests.proposers.sync_us, 1, 65 * 1000);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -531,6 +555,7 @@ int main(void)
         TEST(test_commits_that_their_coordinator_refuses_take_no_turn),
         TEST(test_commits_that_their_home_refuses_take_no_turn),
         TEST(test_commits_with_slow_rounds_need_one_attempt_each),
+        TEST(test_one_stall_of_many_writes_adds_little_patience),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
