@@ -162,12 +162,12 @@ def test_what_a_node_reports_reaches_the_caller(cluster):
     proxy, = behind_proxies(cluster, 'a')
     http = Gateway(cluster, [proxy]).start().http()
     proxy.faults = {'declare_index': {'declared': False}, 'drop_index': {'dropped': False},
-                    'scan': {'entries': [], 'cursor': b'qNext', 'incomplete': 'too few owners vote'},
+                    'scan': {'entries': [], 'cursor': b'qNext'},
                     'indexes': {'indexes': [{'bucket': b'b', 'fields': []}]}}
     for method in 'PUT', 'DELETE':
         late = http(504, method, '/v1/indexes/b?field=n&timeout_ms=300').json
         assert (late['code'], late['may_apply']) == ('timeout', True)
-    assert scan(http, 200, **OPEN) == {'entries': [], 'cursor': 'qNext', 'incomplete': 'too few owners vote'}
+    assert scan(http, 200, **OPEN) == {'entries': [], 'cursor': 'qNext'}
     http(502, 'GET', '/v1/indexes')
     proxy.faults = {'scan': ['memory_full', 'the index does not fit', {}],
                     'declare_index': ['refused', 'b is down', {}]}

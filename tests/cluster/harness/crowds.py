@@ -8,6 +8,7 @@ from harness.cluster import ANSWER_S, SLOW_S, patiently
 
 BUCKET = 'hostile'
 MIB = 1 << 20
+REQUIRED_FEATURES = 0xfffb1  # MESSAGE_FEATURES_REQUIRED; a node refuses a peer that lacks one
 GROWTH_MAX = 256 * MIB
 HUNG_UP_S = SLOW_S / 4  # less than the 30 s after which a node closes any connection that has stalled
 
@@ -64,8 +65,8 @@ class Watch:
 
 
 def hello_of(link, changes=None):
-    return {0: 1, 15: 1, 16: 1, 18: link.node_id, 19: 5, 21: 'stranger', 22: 'shoal', 23: 1024,
-            24: 3, 7: 9, **(changes or {})}
+    return {0: 1, 15: 1, 16: 1, 17: REQUIRED_FEATURES, 18: link.node_id, 19: 5, 21: 'stranger', 22: 'shoal',
+            23: 1024, 24: 3, 7: 9, **(changes or {})}
 
 
 def deaf(port):

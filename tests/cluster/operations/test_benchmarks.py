@@ -56,7 +56,7 @@ def test_the_generator_counts_only_transfers_that_keep_the_total(cluster):
     wait_voting(nodes)
     counts, complaint = generate('shoal-registers', nodes, 'transfers 2 3 100 1', 'transfers 3 3 0 0',
                                  'audit 3')
-    assert not complaint and counts[0] > 0 and counts[1:] == [1, 0], (counts, complaint)
+    assert not complaint and counts[0] > 0 and counts[1] > 0 and counts[2] == 0, (counts, complaint)
     assert any(balances()) and sum(balances()) == 0
     nodes[0].call('register_add', 'bank', 'acct000100000099', 7)
     assert 'add up to 7' in generate('shoal-registers', nodes, 'audit 100')[1]

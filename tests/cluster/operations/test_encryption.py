@@ -15,6 +15,7 @@ import pytest
 from harness import node_port
 from harness.cluster import (QUICK, SLOW_S, Client, Refused, free_port, refused, shoal, shoald, wait_until,
                              wait_whole)
+from harness.crowds import hello_of
 
 BUCKET = 'sealing'
 GENTLE = {'overwrite': True, 'w': 2}
@@ -413,8 +414,7 @@ def test_who_does_not_seal_is_named(cluster):
 def test_a_node_cannot_take_the_identity_of_another(cluster):
     nodes = cluster.start('abc')
     with node_port.Link(nodes[0].node_port, node_port.keys_of(cluster.key_file)) as link:
-        link.send_message({0: 1, 15: 1, 16: 1, 18: nodes[1].status()['id'], 19: 1 << 40, 21: 'b',
-                           22: 'shoal', 23: 1024, 24: 3, 7: 9})
+        link.send_message(hello_of(link, {18: nodes[1].status()['id'], 19: 1 << 40, 21: 'b'}))
         answer = link.receive_message()
         assert answer[0] == 2 and b'claims the identity' in answer[14], answer
     wait_logged(nodes[0], 'claims the identity')

@@ -2,7 +2,7 @@
 """A node uses io_uring and AES where it can, and works without them."""
 from harness import call_filter, node_port
 from harness.cluster import Skipped, shoal, wait_whole
-from harness.crowds import hello_of
+from harness.crowds import REQUIRED_FEATURES, hello_of
 
 FEATURES, AES = 17, 2
 
@@ -29,7 +29,7 @@ def test_aes_is_sent_only_to_a_peer_that_offers_it(cluster):
     node = cluster.start('abc')[0]
     for features in 0, AES:
         with node_port.Link(node.node_port, node_port.keys_of(cluster.key_file)) as link:
-            link.send_message(hello_of(link, {FEATURES: features}))
+            link.send_message(hello_of(link, {FEATURES: REQUIRED_FEATURES | features}))
             assert link.receive_message()[FEATURES] & AES
             for ping in 1, 2, 3:
                 link.send_message({0: 3, 1: ping})

@@ -209,7 +209,7 @@ def test_versions_do_not_fall_after_an_import(cluster):
         assert words in tool(new, 'import', '-', stdin=wrong, code=2).stderr
 
 
-class OlderProxy(Proxy):
+class RefusingProxy(Proxy):
     """Refuses only the listings of registers."""
     refusal = None
 
@@ -222,15 +222,10 @@ class OlderProxy(Proxy):
         pass
 
 
-def test_an_export_leaves_out_registers_only_if_the_cluster_cannot_have_them(cluster):
+def test_an_export_fails_if_it_cannot_list_the_registers(cluster):
     node, = with_registers(cluster.start('a', partitions=16))
     node.call('put', 'b', 'k', 'v')
-    text, proxy = tool(node, 'export').stdout, OlderProxy(node)
-    proxy.refusal = ['bad_request', "option 'registers' is unknown", {}]
-    assert tool(proxy, 'export', '--no-route').stdout == text
-    proxy.refusal = ['refused', 'registers work once all members have them; upgrade the member c', {}]
-    done = tool(proxy, 'export', '--no-route')
-    assert done.stdout == text and 'only plain keys' in done.stderr and 'member c' in done.stderr, done
+    proxy = RefusingProxy(node)
     proxy.refusal = ['refused', 'another node has this identity', {}]
     assert not tool(proxy, 'export', '--no-route', code=2).stdout
 
