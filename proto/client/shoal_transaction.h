@@ -26,8 +26,7 @@
  * Commits, snapshots and single requests for registers are strictly serializable together. The
  * nodes limit a transaction to 100 registers and 4 MiB, and the values of a snapshot to 16 MiB. A
  * larger one fails as `too_large`. Later releases may raise these limits. Naming a register twice
- * is a `bad_request`. Until all members run Shoal 0.15, a transaction fails as `refused`, with the
- * reason `lacks_feature`.
+ * is a `bad_request`.
  *
  * Set `size`, `op_size` and `name_size` with sizeof, so that a later release can append members to
  * these structs. A library that is older than your program returns SHOAL_E_OPTIONS if you use a
@@ -66,7 +65,7 @@ struct shoal_op {
     int64_t min, max;
     /* Many commits share this register, so it shall decide them, and not be locked. Without such an
      * op, the library takes the only add of a usual order for that register. A commit with `hot`,
-     * or with such an add and `retry_of`, goes only to nodes of 1.0. If there is none, it fails as
+     * or with such an add, goes only to nodes of 1.0. If there is none, it fails as
      * `refused`, with the reason `lacks_feature`. */
     bool hot;
 };

@@ -95,6 +95,7 @@ def command_line(_: Cluster, proxy: Proxy) -> Iterator[Commit]:
 
 
 LIBRARIES = [python, node_js, pytest.param(go, marks=pytest.mark.slow)]
+SHOW_THEIR_IDS = [gateway, command_line]  # so they never take their own mark back
 each_way = pytest.mark.parametrize('way', [*LIBRARIES, gateway, command_line])
 
 FIELDS = {'create': {'put': 'x', 'if_absent': True}, 'create0': {'put': 'x', 'if_match': 0},
@@ -155,6 +156,9 @@ def test_a_node_of_0_15_gets_no_mark(cluster: Cluster, way: Any) -> None:
     pose_as_0_15(proxy)
     with way(cluster, proxy) as commit:
         for kinds in itertools.permutations(['create', 'put', 'take']):
+            if way in SHOW_THEIR_IDS:
+                assert commit(items_of(*kinds))[::2] == ['refused', False]
+                continue
             assert commit(items := items_of(*kinds)) == OK and set(take_marks(proxy)) == {''}
             assert proxy.node.call('register_get', 'take', items[0]['key'])['value'] == b'-1'
         code, message, may_apply = commit(items_of('hot', 'take'))
@@ -208,7 +212,7 @@ def test_a_repeat_keeps_the_mark_of_its_first_attempt(cluster: Cluster, way: Any
             return WITHHOLD
 
     proxy, = behind_proxies(cluster, 'a')
-    for was_old in True, False:
+    for was_old in [False] if way in SHOW_THEIR_IDS else [True, False]:
         pose_as_0_15(proxy, was_old)
         proxy.faults = BreakOnce()
         with way(cluster, proxy) as commit:

@@ -77,7 +77,7 @@ static void pack_op(const struct shoal_op *op, struct buffer *packed)
 {
     struct map_writer map = pack_map_open(packed);
 
-    if (op->hot) /* first, for transactions_unmark */
+    if (op->hot)
         pack_bool(pack_key(&map, "hot"), true);
     pack_bin(pack_key(&map, "bucket"), bytes_in(op->bucket));
     pack_bin(pack_key(&map, "key"), bytes_in(op->key));
@@ -104,17 +104,6 @@ static void pack_op(const struct shoal_op *op, struct buffer *packed)
     pack_map_close(&map);
 }
 
-void transactions_unmark(struct pending *pending)
-{
-    enum { MARK_SIZE = sizeof("\xa3hot\xc3") - 1 };
-    struct bytes *items = &pending->request.value;
-    uint8_t *map = pending->memory + (items->data - pending->memory) + pending->mark_at;
-
-    map[0]--; /* an item has so few fields that this byte counts them */
-    items->size -= MARK_SIZE;
-    memmove(map + 1, map + 1 + MARK_SIZE, items->size - pending->mark_at - 1);
-}
-
 /* This only bounds the memory. The limits of a transaction are the node's, and apply when it is
  * sent. */
 static int check_room(size_t size)
@@ -139,9 +128,9 @@ static int find_home(enum shoal_method method, struct items items, struct home *
     return 0;
 }
 
-/* Marks the item that home.h chooses. `ret_mark_at` gets the place of that item in `packed`. */
+/* Marks the item that home.h chooses. */
 static int pack_items(enum shoal_method method, struct items items, const struct home *home,
-                      struct buffer *packed, uint32_t *ret_mark_at)
+                      struct buffer *packed)
 {
     pack_array(packed, (uint32_t)items.count);
     for (size_t i = 0; i < items.count; i++) {
@@ -152,10 +141,7 @@ static int pack_items(enum shoal_method method, struct items items, const struct
             r = check_room(packed->size + op.value.size);
         if (r)
             return r;
-        if (op.action == SHOAL_OP_ADD && home_marks_add(home)) {
-            op.hot = true;
-            *ret_mark_at = (uint32_t)packed->size;
-        }
+        op.hot |= op.action == SHOAL_OP_ADD && home_marks_add(home);
         pack_op(&op, packed);
     }
     return 0;
@@ -169,11 +155,10 @@ static int add(struct pending_table *table, enum shoal_method method, struct ite
     struct home home = {0};
     struct shoal_request plain;
     struct bytes copy;
-    uint32_t mark_at = 0;
     int r = find_home(method, items, &home);
 
     if (r == 0)
-        r = pack_items(method, items, &home, &packed, &mark_at);
+        r = pack_items(method, items, &home, &packed);
     whole->bucket = home_op(&home)->bucket;
     whole->key = home_op(&home)->key;
     if (r == 0)
@@ -187,12 +172,7 @@ static int add(struct pending_table *table, enum shoal_method method, struct ite
         return r;
     (*ret_pending)->request.value = copy;
     (*ret_pending)->read = READ_NONE;
-    (*ret_pending)->mark_at = mark_at;
-    /* An id of the caller may have been used before, at any node, so the items alone decide. */
-    if (home_marks_add(&home) && !(plain.options.set & SHOAL_OPTION_REQUEST_ID))
-        (*ret_pending)->mark = MARK_WANTED;
-    else if (home_marks_add(&home) || home.last.hot)
-        (*ret_pending)->mark = MARK_FINAL;
+    (*ret_pending)->has_hot_item = home_marks_add(&home) || home.last.hot;
     return 0;
 }
 

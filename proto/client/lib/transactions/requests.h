@@ -24,7 +24,4 @@ MUST_CHECK int transactions_check_ops(const struct shoal_commit_request *given,
                                       int (*check)(const void *context, const struct shoal_op *op),
                                       const void *context);
 
-/* Removes the mark that the library has put on an item. */
-void transactions_unmark(struct pending *pending);
-
 uint64_t transactions_item_count(const struct pending *pending);

@@ -24,13 +24,6 @@ void support_note_hello(struct link *link, const msgpack_object *hello)
     link->hot_items = hot && hot->type == MSGPACK_OBJECT_BOOLEAN && hot->via.boolean;
 }
 
-static void settle_mark(struct pending *pending, const struct link *link)
-{
-    pending->mark = link->hot_items ? MARK_FINAL : MARK_NONE;
-    if (pending->mark == MARK_NONE)
-        transactions_unmark(pending);
-}
-
 /* The refusal becomes final only if no node of 1.0 is found. That may be the node at which the last
  * attempt has failed. */
 static void refuse_mark(struct client_turn *turn, struct pending *pending, unsigned index)
@@ -48,9 +41,6 @@ static void refuse_mark(struct client_turn *turn, struct pending *pending, unsig
 
 bool support_admits(struct client_turn *turn, struct pending *pending, struct link *link)
 {
-    if (pending->mark == MARK_WANTED)
-        settle_mark(pending, link);
-
     const uint64_t count = transactions_item_count(pending);
     const size_t size = pending->request.value.size;
     unsigned index = 0;
@@ -64,7 +54,7 @@ bool support_admits(struct client_turn *turn, struct pending *pending, struct li
         failure_report(turn, pending, (int)index, rpc_error_text(RPC_TOO_LARGE),
                        "the transaction has %zu bytes, but the limit is %" PRIu64, size,
                        link->transaction_bytes_max);
-    } else if (pending->mark == MARK_FINAL && !link->hot_items) {
+    } else if (pending->has_hot_item && !link->hot_items) {
         refuse_mark(turn, pending, index);
     } else {
         return true;

@@ -4,9 +4,9 @@
  * might close the connection instead of answering. That would hit the connection's other requests
  * too, and leave the commit's outcome in doubt.
  *
- * Likewise, a node of 0.15 gets no commit with a hot item. If the caller has given no id, the
- * library takes its own mark (home.h) back for such a node. That is decided once, before the first
- * attempt, because all attempts must have the same home. */
+ * Likewise, a node of 0.15 gets no commit with a hot item. The library does not take its own mark
+ * (home.h) back for such a node: each reply has the commit's id, so the caller may repeat any
+ * commit anywhere, and all attempts must have the same home. */
 #pragma once
 
 #include "proto/client/lib/dispatch.h"
