@@ -211,6 +211,7 @@ static void take_unquoted(struct rows *rows, struct bytes line)
     row->empty = false;
     if (row->columns == 0) {
         split_again(rows, line);
+        row->hides_key |= rows->width && row->used > rows->width; /* a delimiter was text */
     } else {
         row->hides_key = row->columns < key; /* The quotes may enclose delimiters. */
         row->used = row->columns = count_plain_cells(line, rows->dialect.delimiter);

@@ -201,7 +201,8 @@ def test_a_stray_quote_hides_the_key_only_if_it_may_enclose_it(tables):
     tables.load('name\tn\tid\n' + '\n'.join(rows.values()), '--key id', name='a.tsv')
     assert tables.values() == rows
     for row in ('5" long,x,"a"', '5" long,"x,y",a', '"x,y",5" long,a', r'x,"say \"a,b\"",a',
-                '2,"TV 32", black",a', '2,"He said "hi, there" and left",a', '2,Ann "Annie, the boss" Lee,a'):
+                '2,"TV 32", black",a', '2,"He said "hi, there" and left",a', '2,Ann "Annie, the boss" Lee,a',
+                '"He said "hi, there" and left",x,a', 'Ann "Annie, the boss" Lee,x,a'):
         assert 'a misplaced quote hides the key' in tables.load(f'size,n,id\n{row}\n', '--key id', code=2)
 
 
