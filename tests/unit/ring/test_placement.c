@@ -192,8 +192,11 @@ static void random_case(struct prng *prng, struct fixture *f)
     const unsigned copies = 1 + (unsigned)prng_below(prng, 7);
 
     fixture_init(f, 16u << prng_below(prng, 5), copies, nodes);
-    f->input.zone_count =
-        1 + (unsigned)prng_below(prng, MIN(f->input.node_count, 1 + prng_below(prng, 12)));
+    /* The digest of 0.12 below is of cases that were drawn like this. */
+    const uint64_t zones_max = f->input.node_count < 1 + prng_below(prng, 12)
+                                   ? f->input.node_count
+                                   : 1 + prng_below(prng, 12);
+    f->input.zone_count = 1 + (unsigned)prng_below(prng, zones_max);
     for (unsigned i = 0; i < f->input.node_count; i++) {
         f->nodes[i].id += prng_below(prng, 7);
         f->nodes[i].zone =
