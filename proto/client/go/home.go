@@ -35,7 +35,7 @@ func withMark(ops []Op) []Op {
 	}
 	pays := creates
 	if len(ops) > 2 {
-		pays = ops[add].subtracts || ops[add].given&(1<<optMax) != 0
+		pays = ops[add].subtracts
 	}
 	if adds != 1 || homeOf(ops).hot || !pays {
 		return nil

@@ -50,6 +50,7 @@ SHAPES = [
     'create orders new, put outbox new, add credit new',
     'create orders new, put outbox new, take credit quiet',
     'create orders new, put outbox new, book attendance busy',
+    'create orders new, put outbox new, book attendance new',
     'take credit quiet, put total busy',
     'take credit quiet, check veto busy',
     'create orders new, take credit quiet, put total busy',
@@ -63,7 +64,6 @@ SHAPES = [
 # The client marks a register that turns out to be new, which costs the commit a further round.
 WRONG_GUESSES = [
     'create orders new, put outbox new, take credit new',
-    'create orders new, put outbox new, book attendance new',
 ]
 VERBS: dict[str, Callable[[str, str], Any]] = {
     'create': functools.partial(op.put, value='x', if_absent=True),

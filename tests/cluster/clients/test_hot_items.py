@@ -108,7 +108,7 @@ SHAPES = {'take': '', 'create take': 'take', 'create add': 'add', 'create0 take'
           'check take': '', 'put take_new': '', 'create put take': 'take', 'check put take': 'take',
           'create put add': '', 'create add take': '', 'create put check': '', 'create hot take': 'hot',
           'create hot_check take': 'hot_check', 'put hot_add': 'hot_add', 'hot hot_add': 'hot hot_add',
-          'create put seat': 'seat', 'put seat': ''}
+          'create put seat': '', 'put seat': ''}
 
 
 def items_of(*kinds: str) -> list[Item]:

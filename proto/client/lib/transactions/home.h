@@ -54,12 +54,11 @@ static inline void home_consider(struct home *home, const struct shoal_op *op)
 /* The mark must cost little if the add is not busy after all.
  * - Of two items, it makes the other one locked. So that one must be new, and hence not busy.
  * - Of more, it drops the lock that gets a new home's ballot in advance, and so would add a round.
- *   But a register from which something is taken is hardly ever new, and one that is counted up to
- *   a bound is shared by many commits. */
+ *   But a register from which something is taken is hardly ever new. */
 static inline bool home_marks_add(const struct home *home)
 {
     return home->adds == 1 && !home->last.hot &&
-           (home->count > 2 ? home->add.amount < 0 || home->add.has_max : home->creates);
+           (home->count > 2 ? home->add.amount < 0 : home->creates);
 }
 
 static inline const struct shoal_op *home_op(const struct home *home)

@@ -13,7 +13,7 @@ function creates(item) {
 export function itemToMark(items) {
   const adds = items.filter((item) => 'add' in item);
   if (adds.length !== 1 || items.some(({ hot }) => hot)) return undefined;
-  const pays = items.length > 2 ? Number(adds[0].add) < 0 || 'max' in adds[0] : items.some(creates);
+  const pays = items.length > 2 ? Number(adds[0].add) < 0 : items.some(creates);
   return pays ? adds[0] : undefined;
 }
 

@@ -17,7 +17,7 @@ def item_to_mark(items: list[Answer]) -> Answer | None:
     adds = [item for item in items if 'add' in item]
     if len(adds) != 1 or any('hot' in item for item in items):
         return None
-    pays = adds[0]['add'] < 0 or 'max' in adds[0] if len(items) > 2 else any(map(_creates, items))
+    pays = adds[0]['add'] < 0 if len(items) > 2 else any(map(_creates, items))
     return adds[0] if pays else None
 
 
