@@ -28,6 +28,7 @@ HARMLESS = [
     '< extends UpdateOptions',  # These interfaces omit only its new member `keepTtl`.
     'Client has lost or changed transact<',  # Its options have gained `ttlMs` and `keepTtl`.
     'OpCheckOptions has lost or changed',  # It has gained the optional `hot`.
+    'RegisterListOptions has lost or changed',  # It has gained the optional `r` and `consistency`.
 ]
 # A struct of libshoal whose size the program passes may grow at its end. These are the new ends, which the
 # comparison cuts off. Empty this list after a release too.
