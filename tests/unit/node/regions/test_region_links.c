@@ -429,7 +429,7 @@ static void test_few_large_values_are_passed_to_the_region_of_an_intent(void **s
 
     f->rig.group_size = 1;
     f->rig.delay_ms = 50;
-    node_rig_run(&f->rig, 10000);
+    node_rig_run(&f->rig, 70000); /* until the nodes take the delay for distance */
     assert_int_equal(passed_of(f, 30, 100), 30);
     assert_in_range(passed_of(f, 30, 50000), 1, 5);
 }
