@@ -423,13 +423,24 @@ static uint64_t passed_of(struct fixture *f, unsigned gets, size_t size)
     return passed;
 }
 
+static struct fixture *form_distant_regions(void **state)
+{
+    struct fixture *f = *state;
+
+    copies = 1;
+    node_rig_init(&f->rig, 3, 1);
+    f->rig.configure = set_region;
+    f->rig.group_size = 1;
+    f->rig.delay_ms = 50; /* from the start, because the ration depends on the round trip */
+    node_rig_form(&f->rig);
+    node_rig_run(&f->rig, 5000);
+    return f;
+}
+
 static void test_few_large_values_are_passed_to_the_region_of_an_intent(void **state)
 {
-    struct fixture *f = form_regions(state, 3, 1, set_region);
+    struct fixture *f = form_distant_regions(state);
 
-    f->rig.group_size = 1;
-    f->rig.delay_ms = 50;
-    node_rig_run(&f->rig, 70000); /* until the nodes take the delay for distance */
     assert_int_equal(passed_of(f, 30, 100), 30);
     assert_in_range(passed_of(f, 30, 50000), 1, 5);
 }
@@ -458,16 +469,9 @@ static void keep_locked(struct fixture *f)
 static void test_a_passed_get_also_answers_those_that_waited_before_it_left(void **state)
 {
     enum { GETS = 100 };
-    struct fixture *f = *state;
+    struct fixture *f = form_distant_regions(state);
     uint32_t first, late;
 
-    copies = 1;
-    node_rig_init(&f->rig, 3, 1);
-    f->rig.configure = set_region;
-    f->rig.group_size = 1;
-    f->rig.delay_ms = 50; /* from the start, because the ration depends on the round trip */
-    node_rig_form(&f->rig);
-    node_rig_run(&f->rig, 5000);
     keep_locked(f);
     first = node_rig_ask(&f->rig, 1, RPC_REGISTER_GET, NULL);
     for (unsigned i = 1; i < GETS; i++)
