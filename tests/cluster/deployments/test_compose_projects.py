@@ -161,7 +161,7 @@ def version_of(reader, service):
 
 def through_gateway(key, value=None):
     """Gets or puts a key of the bucket `orders`, at the gateway of the project `shop`."""
-    request = urllib.request.Request(f'http://127.0.0.1:17480/keys/orders/{key}', value,
+    request = urllib.request.Request(f'http://127.0.0.1:17480/v1/keys/orders/{key}', value,
                                      method='PUT' if value else 'GET')
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60) as answer:
         return answer.read()
