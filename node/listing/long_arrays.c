@@ -3,11 +3,6 @@
 
 #include "proto/model/terms.h"
 
-static bool begins_with(struct bytes bytes, struct bytes prefix)
-{
-    return bytes.size >= prefix.size && memcmp(bytes.data, prefix.data, prefix.size) == 0;
-}
-
 /* The remarks of a query's range sort as its entries do, because they differ only in how they
  * begin: with `of_remarks` instead of `of_entries`. */
 struct beginnings {
@@ -31,7 +26,7 @@ static bool next_remark(const struct names *names, const struct scan_query *quer
         buffer_append_u8(&sought, 0);
     cursor = names_seek(names, buffer_bytes(&sought));
     return names_step(names, &cursor, query->reverse, ret_remark) &&
-           begins_with(*ret_remark, beginnings.of_remarks);
+           bytes_begin_with(*ret_remark, beginnings.of_remarks);
 }
 
 bool long_arrays_propose(const struct sorted_set *set, const struct scan_query *query,
@@ -48,7 +43,7 @@ bool long_arrays_propose(const struct sorted_set *set, const struct scan_query *
     equalities = bytes_of(query->low.data, (size_t)(element.data - query->low.data) + element.size);
     head = (struct term){.size = 1, .data = {TERM_REMARK_TOO_MANY}};
     term_add_bytes(&head, bytes_of(equalities.data, equalities.size - element.size));
-    if (!begins_with(query->high, equalities) ||
+    if (!bytes_begin_with(query->high, equalities) ||
         !next_remark(&set->names, query, (struct beginnings){equalities, term_bytes(&head)}, last,
                      &remark))
         return false;

@@ -37,6 +37,11 @@ static inline bool bytes_equal(struct bytes a, struct bytes b)
     return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
+static inline bool bytes_begin_with(struct bytes bytes, struct bytes prefix)
+{
+    return bytes_equal(bytes_of(bytes.data, MIN(bytes.size, prefix.size)), prefix);
+}
+
 /* Integers as they lie in memory that is not aligned: little-endian, or big-endian as MessagePack
  * has them. */
 static inline uint64_t bytes_load64(const uint8_t *data)

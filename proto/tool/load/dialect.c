@@ -300,7 +300,7 @@ static bool check_delimiter(struct lines *lines, const struct dialect *dialect, 
 
 static bool begins_with(struct bytes text, const char *prefix)
 {
-    return text.size >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
+    return bytes_begin_with(text, bytes_of_string(prefix));
 }
 
 /* An append-only file of Redis may have no binary bytes, so it is recognised by its first command,

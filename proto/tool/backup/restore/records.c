@@ -11,8 +11,7 @@ enum { NAMED_MAX = 1000 }; /* The JSON names this many missing keys. Standard er
 
 static bool has_prefix(struct shoal_bytes name, struct shoal_bytes prefix)
 {
-    return bytes_equal(bytes_of(name.data, MIN(name.size, prefix.size)),
-                       bytes_of(prefix.data, prefix.size));
+    return bytes_begin_with(bytes_of(name.data, name.size), bytes_of(prefix.data, prefix.size));
 }
 
 bool selection_has_bucket(const struct selection *selection, const struct export_key *key)
