@@ -30,5 +30,10 @@ void unpacked_fini(struct unpacked *unpacked);
 MUST_CHECK bool unpack_bytes(const msgpack_object *object, struct bytes *ret_bytes);
 /* An integer that is not negative and at most `max`. */
 MUST_CHECK bool unpack_uint(const msgpack_object *object, uint64_t max, uint64_t *ret_value);
+/* Only the boolean true counts. `object` may be NULL, as for a key that is missing. */
+static inline bool unpack_is_true(const msgpack_object *object)
+{
+    return object && object->type == MSGPACK_OBJECT_BOOLEAN && object->via.boolean;
+}
 /* Looks up a string key in a map. Returns NULL if `map` is not a map, or lacks the key. */
 const msgpack_object *unpack_find(const msgpack_object *map, const char *key);

@@ -312,7 +312,7 @@ static struct reply_notes notes_of(enum shoal_method method, const msgpack_objec
                                 .after_ms = find_note(map, "after_ms", CALLERS_TIME_MS_MAX),
                                 .fitness = fitness_of(find_text(map, "unfit"))};
 
-    if (uncounted && uncounted->type == MSGPACK_OBJECT_BOOLEAN && uncounted->via.boolean) {
+    if (unpack_is_true(uncounted)) {
         notes.uncounted = true;
         notes.is_last_page = find_text(map, "cursor").size == 0;
     }

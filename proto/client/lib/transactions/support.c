@@ -17,11 +17,10 @@ static uint64_t limit_of(const msgpack_object *limits, const char *name)
 void support_note_hello(struct link *link, const msgpack_object *hello)
 {
     const msgpack_object *limits = unpack_find(hello, "limits");
-    const msgpack_object *hot = unpack_find(hello, "hot_items");
 
     link->transaction_items_max = limit_of(limits, "transaction_items");
     link->transaction_bytes_max = limit_of(limits, "transaction_bytes");
-    link->hot_items = hot && hot->type == MSGPACK_OBJECT_BOOLEAN && hot->via.boolean;
+    link->hot_items = unpack_is_true(unpack_find(hello, "hot_items"));
 }
 
 /* The refusal becomes final only if no node of 1.0 is found. That may be the node at which the last
