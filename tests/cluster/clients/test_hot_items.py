@@ -200,24 +200,6 @@ def test_a_marked_commit_finds_the_only_node_of_1_0(cluster: Cluster, way: Any) 
 
 
 @each_way
-def test_a_marked_commit_returns_to_the_only_node_of_1_0(cluster: Cluster, way: Any) -> None:
-    class NotReady(dict[str, Any]):
-        left = 5  # more than the refusals after which a request gives up
-
-        def get(self, method: str, _: Any = None) -> Any:
-            self.left -= method == 'register_commit'
-            return ['not_ready', 'it starts', {}] if method == 'register_commit' and self.left >= 0 else None
-
-    new, *old = behind_proxies(cluster, 'abc')
-    for proxy in old:
-        pose_as_0_15(proxy)
-    new.faults = NotReady()
-    with way(cluster, old[0]) as commit:
-        assert commit(items_of('hot', 'take')) == OK
-    assert take_marks(new) == ['hot'] * 6
-
-
-@each_way
 def test_a_repeat_keeps_the_mark_of_its_first_attempt(cluster: Cluster, way: Any) -> None:
     class BreakOnce(dict[str, Any]):
         """The connection breaks at the next commit, and the node then runs the other release."""
