@@ -17,6 +17,7 @@
 #pragma once
 
 #include "proto/base/hash.h"
+#include "proto/model/indexes.h"
 #include "proto/tool/backup/export/export_file.h"
 
 enum { BACKUP_ERROR_SIZE = 1024, BACKUP_BUCKETS_MAX = 64, BACKUP_PREFIXES_MAX = 8 };
@@ -52,14 +53,17 @@ struct backup_info {
     uint8_t ring_seed[HASH_KEY_SIZE];
     struct key_limits limits; /* the limits of the saved cluster */
     struct backup_scope scope;
-    /* The number of partitions of the saved cluster. A manifest stores it only if it also has
-     * groups. */
+    /* The number of partitions of the saved cluster. A manifest stores it only from version 2
+     * on. */
     unsigned partitions;
     unsigned grouped_count;
     /* The covered buckets that have groups, sorted. */
     struct grouped_bucket grouped[GROUPED_BUCKETS_MAX];
-    uint64_t keys;    /* intact keys that backup_read returns */
-    uint64_t damaged; /* keys that the cluster could not read */
+    uint32_t flags; /* Bits that this release does not know are kept, and ignored. */
+    unsigned index_count;
+    struct declared_index indexes[INDEXES_MAX]; /* the secondary indexes of the covered buckets */
+    uint64_t keys;                              /* intact keys that backup_read returns */
+    uint64_t damaged;                           /* keys that the cluster could not read */
 };
 
 enum backup_mark {

@@ -50,19 +50,33 @@ static json_t *json_of_names(const struct backup_name *names, unsigned count)
     return array;
 }
 
+json_t *backup_json_of_index(const struct declared_index *index)
+{
+    struct index_field fields[INDEX_FIELDS_MAX];
+    const unsigned count = index_fields_decode(declared_fields(index), fields);
+    json_t *texts = json_array();
+
+    for (unsigned i = 0; i < count; i++)
+        (void)json_array_append_new(texts, json_bytes(fields[i].text));
+    return json_pack("{s:o, s:o}", "bucket", json_bytes(declared_bucket(index)), "fields", texts);
+}
+
 json_t *backup_json(const struct manifest *manifest, unsigned marks)
 {
     const struct backup_info *info = &manifest->info;
     const struct backup_scope *scope = &info->scope;
+    json_t *indexes = json_array();
 
-    return json_pack("{s:I, s:I, s:I, s:s, s:I, s:I, s:I, s:o, s:o, s:b}", "number",
+    for (unsigned i = 0; i < info->index_count; i++)
+        (void)json_array_append_new(indexes, backup_json_of_index(&info->indexes[i]));
+    return json_pack("{s:I, s:I, s:I, s:s, s:I, s:I, s:I, s:o, s:o, s:b, s:o}", "number",
                      (json_int_t)info->number, "begun_ms", (json_int_t)info->begun_ms, "ended_ms",
                      (json_int_t)info->ended_ms, "cluster_id", info->cluster_id, "keys",
                      (json_int_t)info->keys, "damaged", (json_int_t)(info->damaged - marks),
                      "bytes", (json_int_t)manifest_bytes(manifest), "buckets",
                      json_of_names(scope->buckets, scope->bucket_count), "bucket_prefixes",
                      json_of_names(scope->prefixes, scope->prefix_count), "shrunk",
-                     (info->generation & GENERATION_SHRUNK) != 0);
+                     (info->generation & GENERATION_SHRUNK) != 0, "indexes", indexes);
 }
 
 json_t *backup_json_text(const char *text)

@@ -245,8 +245,7 @@ static bool save(struct backup_dir *dir, const struct manifest *manifest, const 
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
     uint8_t id[STREAM_ID_SIZE];
-    struct stream stream = {.kind = STREAM_MANIFEST,
-                            .has_groups = manifest->info.grouped_count > 0};
+    struct stream stream = {.kind = STREAM_MANIFEST, .version = backup_version(&manifest->info)};
 
     if (!sync_folder(dir, DATA) || !dir_draw_id(dir, id) || !create(dir, id, &stream))
         return false;

@@ -73,6 +73,22 @@ void backup_set_groups(struct backup_info *info, const struct groups *groups)
             info->grouped[info->grouped_count++] = groups->at[i];
 }
 
+void backup_set_indexes(struct backup_info *info, const struct indexes *indexes)
+{
+    assert(indexes->count <= ARRAY_SIZE(info->indexes));
+    info->index_count = 0;
+    for (unsigned i = 0; i < indexes->count; i++)
+        if (backup_covers(info, shoal_view(indexes->at[i].bucket, indexes->at[i].bucket_size)))
+            info->indexes[info->index_count++] = indexes->at[i];
+}
+
+enum stream_version backup_version(const struct backup_info *info)
+{
+    if (info->flags != 0 || info->index_count > 0)
+        return STREAM_VERSION_INDEXES;
+    return info->grouped_count > 0 ? STREAM_VERSION_GROUPS : STREAM_VERSION_FIRST;
+}
+
 uint64_t backup_position(const struct backup_info *info, struct shoal_bytes bucket,
                          struct shoal_bytes key, bool is_register)
 {
@@ -155,9 +171,14 @@ void manifest_encode(const struct manifest *manifest, struct buffer *buffer)
     append_names(buffer, info->scope.prefixes, info->scope.prefix_count);
     for (unsigned i = 0; i < PARTS; i++)
         append_part(buffer, &manifest->parts[i]);
-    if (groups.count > 0) {
+    if (backup_version(info) >= STREAM_VERSION_GROUPS) {
         buffer_append_u32(buffer, info->partitions);
         groups_encode(&groups, buffer);
+    }
+    if (backup_version(info) >= STREAM_VERSION_INDEXES) {
+        buffer_append_u32(buffer, info->flags);
+        indexes_encode(&(struct indexes){info->index_count, (struct declared_index *)info->indexes},
+                       buffer);
     }
 }
 
@@ -205,14 +226,25 @@ static void read_groups(struct reader *reader, struct backup_info *info)
     info->partitions = reader_u32(reader);
     groups_read(reader, &groups);
     backup_set_groups(info, &groups);
-    reader->failed |= __builtin_popcount(info->partitions) != 1 || groups.count == 0 ||
-                      groups.count != info->grouped_count;
+    reader->failed |=
+        __builtin_popcount(info->partitions) != 1 || groups.count != info->grouped_count;
+}
+
+static void read_flags_and_indexes(struct reader *reader, struct backup_info *info)
+{
+    CLEANUP(indexes_fini) struct indexes indexes = {0};
+
+    info->flags = reader_u32(reader);
+    indexes_read(reader, &indexes);
+    backup_set_indexes(info, &indexes);
+    reader->failed |= indexes.count != info->index_count;
 }
 
 bool manifest_decode(struct bytes bytes, struct manifest *ret_manifest)
 {
     struct backup_info *info = &ret_manifest->info;
     struct reader reader = {.rest = bytes};
+    enum stream_version version = STREAM_VERSION_FIRST;
 
     memset(ret_manifest, 0, sizeof(*ret_manifest));
     info->number = reader_u64(&reader);
@@ -227,9 +259,15 @@ bool manifest_decode(struct bytes bytes, struct manifest *ret_manifest)
     info->scope.prefix_count = read_names(&reader, info->scope.prefixes, BACKUP_PREFIXES_MAX);
     for (unsigned i = 0; i < PARTS; i++)
         read_part(&reader, &ret_manifest->parts[i]);
-    if (reader.rest.size > 0)
+    if (reader.rest.size > 0) {
+        version = STREAM_VERSION_GROUPS;
         read_groups(&reader, info);
+    }
+    if (reader.rest.size > 0) {
+        version = STREAM_VERSION_INDEXES;
+        read_flags_and_indexes(&reader, info);
+    }
     manifest_count(ret_manifest);
-    return !reader.failed && reader.rest.size == 0 && text_is_readable(info->cluster_id) &&
-           MAX(info->begun_ms, info->ended_ms) >> 53 == 0;
+    return !reader.failed && reader.rest.size == 0 && version == backup_version(info) &&
+           text_is_readable(info->cluster_id) && MAX(info->begun_ms, info->ended_ms) >> 53 == 0;
 }

@@ -7,7 +7,8 @@
 #include "proto/tool/backup/files/stream.h"
 #include "proto/tool/backup/reader.h"
 
-enum { PART_BITS = 4, PARTS = 1 << PART_BITS, LAYERS_MAX = 40, MANIFEST_SIZE_MAX = 64 << 10 };
+enum { PART_BITS = 4, PARTS = 1 << PART_BITS, LAYERS_MAX = 40 };
+enum { MANIFEST_SIZE_MAX = (64 << 10) + INDEXES_MAX * sizeof(struct declared_index) };
 
 /* A layer holds keys of one part, sorted by position. It consists of an index file and a data
  * file. */
@@ -53,6 +54,11 @@ static inline struct bytes backup_name_bytes(const struct backup_name *name)
 void backup_name_set(struct backup_name *name, struct bytes bytes);
 /* Copies the groups of those buckets that the backup covers. */
 void backup_set_groups(struct backup_info *info, const struct groups *groups);
+/* Copies the indexes of those buckets that the backup covers. */
+void backup_set_indexes(struct backup_info *info, const struct indexes *indexes);
+/* Returns the oldest version of the format that can hold this backup's manifest, so that as many
+ * tools as possible can read it. */
+enum stream_version backup_version(const struct backup_info *info);
 bool scope_equal(const struct backup_scope *a, const struct backup_scope *b);
 bool backup_is_of_cluster(const struct backup_info *info, const char *cluster_id,
                           const uint8_t ring_seed[static HASH_KEY_SIZE]);

@@ -13,10 +13,6 @@
 #define MAGIC "SHOALBAK"
 
 enum {
-    FORMAT_VERSION = 1,
-    /* A manifest with groups has its own version. Otherwise a tool before 0.6 would take it for
-     * damaged, and its thinning would delete that backup's files. */
-    FORMAT_VERSION_GROUPS = 2,
     HEADER_SIZE = 8 + 2 + 2 + 8 + STREAM_ID_SIZE + 8,
     TAG_SIZE = 16,
     NONCE_SIZE = STREAM_ID_SIZE + 8,
@@ -147,7 +143,8 @@ void stream_write_begin(struct stream *stream)
     CLEANUP(buffer_fini) struct buffer header = {0};
 
     buffer_append(&header, MAGIC, 8);
-    buffer_append_u16(&header, stream->has_groups ? FORMAT_VERSION_GROUPS : FORMAT_VERSION);
+    buffer_append_u16(&header,
+                      (uint16_t)(stream->version ? stream->version : STREAM_VERSION_FIRST));
     buffer_append_u16(&header, (uint16_t)stream->kind);
     buffer_append_u64(&header, stream->codec->key_id);
     buffer_append(&header, stream->id, STREAM_ID_SIZE);
@@ -215,6 +212,7 @@ void stream_read_begin(struct stream *stream)
     struct reader reader = {.rest = bytes_of(header + 8, sizeof(header) - 8)};
     unsigned version, kind;
     uint64_t key_id;
+    bool is_known;
 
     if (!get(stream, header, sizeof(header)))
         return;
@@ -222,13 +220,13 @@ void stream_read_begin(struct stream *stream)
     kind = reader_u16(&reader);
     key_id = reader_u64(&reader);
     memcpy(stream->id, header + 20, STREAM_ID_SIZE);
-    if (version == FORMAT_VERSION_GROUPS && kind == STREAM_MANIFEST)
-        version = FORMAT_VERSION;
+    is_known = version >= STREAM_VERSION_FIRST &&
+               version <= (kind == STREAM_MANIFEST ? STREAM_VERSION_INDEXES : STREAM_VERSION_FIRST);
     if (memcmp(header, MAGIC, 8) != 0 ||
         bytes_load64(header + HEADER_SIZE - 8) != digest64(bytes_of(header, HEADER_SIZE - 8)) ||
-        (version == FORMAT_VERSION && kind != stream->kind))
+        (is_known && kind != stream->kind))
         stream_fail(stream, STREAM_E_DAMAGED);
-    else if (version != FORMAT_VERSION)
+    else if (!is_known)
         stream_fail(stream, STREAM_E_VERSION);
     else if (key_id != stream->codec->key_id && stream->codec->key_id == 0)
         stream_fail(stream, STREAM_E_NEEDS_KEY);

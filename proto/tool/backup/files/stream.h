@@ -31,14 +31,21 @@ struct stream_codec {
     struct buffer stored; /* one frame in the form that it has in the file */
 };
 
+/* Only manifests have later versions. A tool refuses a version that it does not know. Without one,
+ * it would take the longer manifest for damaged, and its thinning would delete that backup's files.
+ */
+enum stream_version {
+    STREAM_VERSION_FIRST = 1,
+    STREAM_VERSION_GROUPS = 2,  /* since 0.6 */
+    STREAM_VERSION_INDEXES = 3, /* since 1.0; it also has flags */
+};
+
 struct stream {
     struct stream_codec *codec;
     FILE *file; /* The caller opens and closes it. */
     enum stream_kind kind;
-    /* Set this to write a manifest that lists groups. The file then gets a format version that
-     * tools before 0.6 refuse. */
-    bool has_groups;
-    uint8_t id[STREAM_ID_SIZE]; /* random */
+    enum stream_version version; /* for writing; 0 stands for the first */
+    uint8_t id[STREAM_ID_SIZE];  /* random */
 
     /* The first failure, as a stream_outcome or a negative errno. Once it is set, further reads and
      * writes do nothing. */
