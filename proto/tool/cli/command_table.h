@@ -217,7 +217,8 @@ COMMAND(DROP, tool_drop, ROUTES, "drop", "BUCKET", 1, 1, "consistency r w pw dw 
     "Does not ask first. Like del, it removes only the values that it has read:\n"
     "values that are written meanwhile may stay. If it stops early, run it again.\n"
     "To see how many keys it would delete, run shoal list BUCKET --count.\n"
-    "It leaves registers alone; --registers deletes only those, also held locks.\n")
+    "It leaves registers alone; --registers deletes only those, also held locks.\n"
+    "If it has deleted no key, and registers match, it exits with 3.\n")
 COMMAND(BACKUP, tool_backup, ROUTES, "backup", "DIR [BUCKET...]", 1, MANY,
     "consistency r retry-seconds encryption-key-file keep copy copy-seconds repeat-seconds verify-every force",
     "saves all keys, or some buckets, in a directory",
@@ -381,8 +382,8 @@ COMMAND(REMOVE, tool_change, 0, "remove", "NAME...", 1, NAMES, "seconds wait pla
     "moves the data off members, then removes them",
     "remove node4 --plan",
     "Keep the nodes running until the change is complete. They then erase their files;\n"
-    "--wait waits for that too, and exits with 3 if a node fails to. With --lost they\n"
-    "are given up at once, and the other members restore the missing copies.\n" CHANGE_MORE)
+    "--wait waits for that too, and exits with 3 unless all confirm it. With --lost\n"
+    "they are given up at once, and the other members restore the missing copies.\n" CHANGE_MORE)
 COMMAND(REPLACE, tool_change, 0, "replace", "OLD NEW", 2, 2, "seconds wait plan force",
     "puts a new node in the place of a lost member",
     "replace node2 node5 --wait",

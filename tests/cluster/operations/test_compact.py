@@ -234,7 +234,7 @@ def test_a_removed_node_erases_its_files(cluster):
         closed.bind(('127.0.0.1', 0))
         newcomers(cluster, first, 'd', n_max=1, loops=1, advertise_client='%s:%d' % closed.getsockname())
         command(first, 'add d --wait')
-        assert 'disk of d, which cannot be reached' in command(first, 'remove d --wait')
+        assert 'disk of d, which cannot be reached' in command(first, 'remove d --wait', code=3)
     put_secrets(first, [str(number) for number in range(900)])
     command(first, 'scan b --limit 1')
     assert holders([last]) and last.status()['erasure'] is None

@@ -91,11 +91,11 @@ def test_list_drop_and_locate_keep_the_two_kinds_of_key_apart(cluster):
     assert contents(nodes) == plain and get(node, 'k1')['value'] is None
     done = tool(node, 'drop', 'b')
     assert done.stdout == '1 key dropped\n' and 'there are also registers' in done.stderr, done
-    for prefix, left in ('k', True), ('k1', False):
-        report = json.loads(tool(node, 'drop', 'b', '--prefix', prefix, '--json').stdout)
+    for prefix, left, code in ('k', True, 3), ('k1', False, 0):
+        report = json.loads(tool(node, 'drop', 'b', '--prefix', prefix, '--json', code=code).stdout)
         assert (report['dropped'], report['registers_left']) == (0, left)
-    for command, result in ('list', ''), ('drop', '0 keys dropped\n'):
-        done = tool(node, command, 'b')
+    for command, result, code in ('list', '', 0), ('drop', '0 keys dropped\n', 3):
+        done = tool(node, command, 'b', code=code)
         assert done.stdout == result and f'--registers {command}s them' in done.stderr, done
     assert tool(node, 'drop', 'b', '--registers').stdout == '20 registers dropped\n'
     assert set(registers(nodes)) == {(b'bk', b'1'), LONGEST} and not tool(node, 'list', 'b').stderr

@@ -28,8 +28,8 @@ def saved(cluster, node, *buckets):
 
 
 def drop(node, bucket):
-    tool(node, 'drop', bucket)
     tool(node, 'drop', bucket, '--registers')
+    tool(node, 'drop', bucket)
 
 
 def complaint(node, *words):
