@@ -14,6 +14,7 @@ services:
   cluster:
     <<: *operator
     restart: unless-stopped
+    volumes: ["key:/etc/shoal:ro", /tmp]   # an export keeps a temporary copy of the registers in /tmp
     environment:
       <<: *environment
       # For the script /host/shoal, which runs the tool on the host.

@@ -116,7 +116,7 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: backups, mountPath: /backups}
-            - {name: tmp, mountPath: /tmp}  # for --exact
+            - {name: tmp, mountPath: /tmp}  # for --exact, and for exports
       volumes:
         - {name: backups, persistentVolumeClaim: {claimName: shoal-backups}}
         - {name: tmp, emptyDir: {}}

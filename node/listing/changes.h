@@ -27,6 +27,7 @@ struct changes_query {
     bool limited;
     /* An owner sends the name of a damaged record, instead of refusing to answer. */
     bool names_damage;
+    bool registers; /* leaves out plain keys */
     /* The names of the selected buckets, each preceded by its size in one byte. An empty list
      * selects all buckets. */
     struct bytes names;
@@ -34,6 +35,7 @@ struct changes_query {
     /* The client's sum of hashes for each range. If this is empty, the ranges are read instead of
      * compared. */
     struct bytes sums;
+    struct bytes key_prefix; /* A read leaves out the keys that do not begin with it. */
 };
 
 /* After its head, an answer has a byte for each range that was compared, or else a sequence of

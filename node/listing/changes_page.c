@@ -26,8 +26,8 @@ struct asker {
     uint64_t grouped; /* how many of the requested buckets the client knows to have groups */
 };
 
-/* Decodes the parameter [buckets, ranges, sums, large, grouped?]. The query's `names` point into
- * the buffer `names`. */
+/* Decodes the parameter [buckets, ranges, sums, large, grouped?, prefix?]. The query's `names`
+ * point into the buffer `names`. */
 static bool read_parameter(struct bytes packed, struct buffer *names,
                            struct changes_query *ret_query, struct asker *ret_asker)
 {
@@ -36,7 +36,7 @@ static bool read_parameter(struct bytes packed, struct buffer *names,
     struct bytes name;
 
     if (!packed_next(&reader, &all) || all.type != PACKED_ARRAY || all.number < 4 ||
-        all.number > 5 || !packed_next(&reader, &buckets) || buckets.type != PACKED_ARRAY ||
+        all.number > 6 || !packed_next(&reader, &buckets) || buckets.type != PACKED_ARRAY ||
         buckets.number > CHANGES_BUCKETS_MAX)
         return false;
     for (uint64_t i = 0; i < buckets.number; i++) {
@@ -48,8 +48,12 @@ static bool read_parameter(struct bytes packed, struct buffer *names,
     if (!packed_bytes(&reader, &ret_query->ranges) || !packed_bytes(&reader, &ret_query->sums) ||
         !packed_next(&reader, &large) || large.type != PACKED_BOOL)
         return false;
-    if (all.number == 5 && (!packed_next(&reader, &grouped) || grouped.type != PACKED_UINT))
+    if (all.number >= 5 && (!packed_next(&reader, &grouped) || grouped.type != PACKED_UINT))
         return false;
+    if (all.number == 6 && (!packed_bytes(&reader, &ret_query->key_prefix) ||
+                            ret_query->key_prefix.size > KEY_SIZE_MAX))
+        return false;
+    ret_query->registers = all.number == 6;
     ret_query->names = buffer_bytes(names);
     *ret_asker = (struct asker){large.number, grouped.number};
     return true;
@@ -131,12 +135,13 @@ void changes_page_begin(struct listing *listing, struct page *page,
     query.prefixes = query.limited && names.size == 0;
     for (unsigned i = 0; query.prefixes && i < token->prefix_count; i++)
         buffer_append_text(&names, token->prefixes[i]);
-    page->changes =
-        mem_alloc(sizeof(*page->changes) + names.size + query.ranges.size + query.sums.size);
+    page->changes = mem_alloc(sizeof(*page->changes) + names.size + query.ranges.size +
+                              query.sums.size + query.key_prefix.size);
     at = page->changes->question;
     query.names = bytes_copy_to(&at, buffer_bytes(&names));
     query.ranges = bytes_copy_to(&at, query.ranges);
     query.sums = bytes_copy_to(&at, query.sums);
+    query.key_prefix = bytes_copy_to(&at, query.key_prefix);
     page->changes->query = query;
     page->changes->allows_large = asker.allows_large;
     page->query.first = bytes_load64(query.ranges.data);

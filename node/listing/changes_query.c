@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/listing/changes.h"
 
-enum { QUERY_PREFIXES = 1 << 0, QUERY_LIMITED = 1 << 1, QUERY_NAMES_DAMAGE = 1 << 2 };
+enum {
+    QUERY_PREFIXES = 1 << 0,
+    QUERY_LIMITED = 1 << 1,
+    QUERY_NAMES_DAMAGE = 1 << 2,
+    QUERY_REGISTERS = 1 << 3,
+};
 
 static void append_sized(struct buffer *buffer, struct bytes bytes)
 {
@@ -15,10 +20,12 @@ void changes_query_encode(const struct changes_query *query, struct buffer *byte
     buffer_append_u32(bytes, (uint32_t)query->r);
     buffer_append_u8(bytes, (query->prefixes ? QUERY_PREFIXES : 0) |
                                 (query->limited ? QUERY_LIMITED : 0) |
-                                (query->names_damage ? QUERY_NAMES_DAMAGE : 0));
+                                (query->names_damage ? QUERY_NAMES_DAMAGE : 0) |
+                                (query->registers ? QUERY_REGISTERS : 0));
     append_sized(bytes, query->names);
     append_sized(bytes, query->ranges);
     append_sized(bytes, query->sums);
+    buffer_append(bytes, query->key_prefix.data, query->key_prefix.size);
 }
 
 bool changes_query_decode(struct bytes bytes, struct changes_query *ret_query)
@@ -31,10 +38,12 @@ bool changes_query_decode(struct bytes bytes, struct changes_query *ret_query)
     ret_query->prefixes = flags & QUERY_PREFIXES;
     ret_query->limited = flags & QUERY_LIMITED;
     ret_query->names_damage = flags & QUERY_NAMES_DAMAGE;
+    ret_query->registers = flags & QUERY_REGISTERS;
     ret_query->names = reader_bytes(&reader, reader_u32(&reader));
     ret_query->ranges = reader_bytes(&reader, reader_u32(&reader));
     ret_query->sums = reader_bytes(&reader, reader_u32(&reader));
-    return !reader.failed &&
+    ret_query->key_prefix = reader.rest;
+    return !reader.failed && reader.rest.size <= KEY_SIZE_MAX &&
            ret_query->names.size <= (size_t)CHANGES_BUCKETS_MAX * (1 + BUCKET_SIZE_MAX);
 }
 

@@ -43,6 +43,17 @@ static void choose_tags(const struct store *store, const struct changes_query *q
         store_tags_add(store, tags, reader_bytes(&reader, reader_u8(&reader)));
 }
 
+/* Lets the index find the registers of the only named bucket, or else those of all. */
+static void choose_registers(const struct changes_query *query, struct store_selection *selection)
+{
+    struct reader reader = {.rest = query->names};
+    const struct bytes first = reader_bytes(&reader, reader_u8(&reader));
+
+    selection->registers = true;
+    if (!reader.failed && reader.rest.size == 0 && !query->prefixes)
+        selection->bucket = first;
+}
+
 /* Puts the range's first `max` items behind those of the plan. It may lower the range's end. */
 static unsigned select_items(struct listing *listing, struct plan *plan,
                              struct changes_range *range, unsigned max)
@@ -186,12 +197,22 @@ static void add_copy(struct owner_read *read, struct changes_copy copy)
         slice_shorten(&read->slice, copy.position - 1);
 }
 
+/* A damaged record without names may be any. */
+static bool is_wanted(const struct changes_query *query, const struct changes_copy *copy,
+                      bool is_register)
+{
+    return copy->key.size == 0 ||
+           (changes_query_wants(query, copy->bucket) && (is_register || !query->registers) &&
+            bytes_begin_with(copy->key, query->key_prefix));
+}
+
 static void take_record(void *owner, struct replica_op *op, int outcome,
                         const struct store_record *found)
 {
     struct owner_read *read = CONTAINER_OF(op, struct owner_op, op)->read;
     const struct replica *replica = ((struct listing *)owner)->replica;
     struct changes_copy copy = {.position = op->key.position, .flags = CHANGES_DAMAGED};
+    bool is_register;
 
     if (found) {
         copy = (struct changes_copy){copy.position, 0, found->key.bucket, found->key.key,
@@ -200,11 +221,11 @@ static void take_record(void *owner, struct replica_op *op, int outcome,
         copy.bucket = replica->damage.unreadable_bucket;
         copy.key = replica->damage.unreadable_key;
     }
-    if (copy.key.size == 0 || (is_register_bucket(copy.bucket) &&
-                               !register_name_split(copy.key, &copy.bucket, &copy.key)))
+    is_register = copy.key.size > 0 && is_register_bucket(copy.bucket);
+    if (copy.key.size == 0 ||
+        (is_register && !register_name_split(copy.key, &copy.bucket, &copy.key)))
         copy = (struct changes_copy){.position = copy.position, .flags = CHANGES_DAMAGED};
-    if (outcome != STORE_E_ABSENT &&
-        (copy.key.size == 0 || changes_query_wants(&read->changes->query, copy.bucket)))
+    if (outcome != STORE_E_ABSENT && is_wanted(&read->changes->query, &copy, is_register))
         add_copy(read, copy);
     assert(read->waiting > 0);
     if (--read->waiting == 0)
@@ -231,8 +252,12 @@ static void begin_read(struct listing *listing, uint64_t link, const struct mess
     memset(plan, 0, offsetof(struct plan, items));
     plan->count_max = budget_records(&env->budget);
     plan->bytes_max = budget_bytes(&env->budget);
-    plan->selection.tags = &plan->tags;
-    choose_tags(listing->replica->store, &work->query, &plan->tags);
+    if (work->query.registers) {
+        choose_registers(&work->query, &plan->selection);
+    } else {
+        plan->selection.tags = &plan->tags;
+        choose_tags(listing->replica->store, &work->query, &plan->tags);
+    }
     if (work->query.sums.size > 0)
         plan_comparison(listing, work, plan);
     else

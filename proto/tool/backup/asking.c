@@ -88,7 +88,7 @@ static void name_unsaved(struct run *run, const struct backup_entry *entry,
     const struct bytes bucket = bytes_of(entry->listed.bucket.data, entry->listed.bucket.size);
     const struct bytes key = bytes_of(entry->listed.key.data, entry->listed.key.size);
 
-    if (json_array_size(run->damaged) == DAMAGED_NAMED_MAX)
+    if (run->for_export || json_array_size(run->damaged) == DAMAGED_NAMED_MAX)
         return;
     (void)json_array_append_new(run->damaged, json_pack("{s:o, s:o}", "bucket", json_bytes(bucket),
                                                         "key", json_bytes(key)));
@@ -195,6 +195,8 @@ static bool settle_records(struct run *run, struct bytes *records, struct buffer
         else if (record.flags & CHANGES_UNSETTLED &&
                  !settle_register(run, &entry, &record, &packed))
             return false;
+        if (run->for_export && record.flags & CHANGES_DAMAGED)
+            return dir_fail(run->dir, "some of them cannot be read now");
         drop_if_unwritten(&record);
         changes_record_append(settled, &record);
     }
@@ -258,6 +260,7 @@ static bool ask(struct run *run, struct worker *worker, unsigned tag)
 {
     const struct backup_scope *scope = &run->manifest.info.scope;
     const unsigned grouped = run->manifest.info.grouped_count;
+    const char *prefix = run->tool->arguments.prefix;
     const struct diff_question question = diff_question(worker->diff);
     struct shoal_options options = run->tool->arguments.options;
     CLEANUP(buffer_fini) struct buffer packed = {0};
@@ -266,15 +269,17 @@ static bool ask(struct run *run, struct worker *worker, unsigned tag)
     options.set &= SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
     watch_fit_level(run, &options);
     worker->is_wide = run->watch.wide;
-    pack_array(&packed, grouped > 0 ? 5 : 4);
+    pack_array(&packed, run->for_export ? 6 : 4 + (grouped > 0));
     pack_array(&packed, scope->bucket_count);
     for (unsigned i = 0; i < scope->bucket_count; i++)
         pack_bin(&packed, backup_name_bytes(&scope->buckets[i]));
     pack_bin(&packed, question.ranges);
     pack_bin(&packed, question.sums);
     pack_bool(&packed, worker->wants_large);
-    if (grouped > 0)
+    if (grouped > 0 || run->for_export)
         pack_uint(&packed, grouped);
+    if (run->for_export)
+        pack_bin(&packed, bytes_of_string(prefix ? prefix : ""));
     r = shoal_submit(run->tool->shoal,
                      &(struct shoal_request){.method = SHOAL_CHANGES,
                                              .value = shoal_view(packed.data, packed.size),

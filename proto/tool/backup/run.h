@@ -18,6 +18,8 @@ struct run {
     struct progress progress;
     bool limited;  /* the token is for some buckets only */
     bool rechecks; /* All keys are read again; see `rechecks` in diff.h. */
+    /* The run asks only for the registers that an export prints, and ends at an unreadable one. */
+    bool for_export;
     struct {
         /* These describe the last backup that was not marked as shrunk. They are 0 if there is
          * none. */
@@ -58,6 +60,9 @@ enum backup_outcome {
 /* Takes one backup, and prints the result. It returns BACKUP_DISK_FULL only if `may_repeat` is
  * set. */
 enum backup_outcome backup_take(struct tool *tool, bool may_repeat);
+/* Saves the registers that the tool's `export` selects in the empty `dir`, and returns a reader of
+ * them. If the backup fails or is marked, it returns NULL, and backup_dir_error says why. */
+struct backup_reader *backup_take_registers(struct tool *tool, struct backup_dir *dir);
 
 /* Asks the nodes for the changes of each part in the state PART_WAITS, and saves them. */
 MUST_CHECK bool run_ask(struct run *run);

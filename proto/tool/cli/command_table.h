@@ -274,7 +274,9 @@ COMMAND(EXPORT, tool_export, ROUTES, "export", "[BUCKET]", 0, 1,
     "export fruit >fruit.jsonl",
     "Redirect the output to a file. It has one line of JSON for each key, with all\n"
     "siblings, elements, fields or counts and their expiry, and one for each register,\n"
-    "with its version. It is not a snapshot: keys are read one by one.\n")
+    "with its version. Plain keys are read one by one. To keep transactions whole, it\n"
+    "first copies the registers into TMPDIR. It exits with 3 if that fails, or if you\n"
+    "name no BUCKET and the token is only for some.\n")
 COMMAND(IMPORT, tool_import, ROUTES, "import", "FILE", 1, 1,
     "consistency r w pw dw overwrite retry-seconds force", "stores the keys of an export",
     "import fruit.jsonl",

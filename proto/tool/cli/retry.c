@@ -96,15 +96,24 @@ static bool ask(struct patience *patience, const struct tool *tool, enum shoal_m
     return !r && !ret_reply->failed;
 }
 
+json_t *retry_ask_hello(struct patience *patience, const struct tool *tool)
+{
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    json_t *hello;
+
+    if (!ask(patience, tool, SHOAL_HELLO, &reply))
+        return NULL;
+    hello = json_of_packed(reply.result);
+    return hello ? hello : json_object();
+}
+
 bool retry_ask_limits(struct patience *patience, const struct tool *tool,
                       struct key_limits *ret_limits)
 {
-    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
-    json_auto_t *hello = NULL;
+    json_auto_t *hello = retry_ask_hello(patience, tool);
 
-    if (!ask(patience, tool, SHOAL_HELLO, &reply))
+    if (!hello)
         return false;
-    hello = json_of_packed(reply.result);
     *ret_limits = key_limits_of_json(json_object_get(hello, "limits"));
     return true;
 }

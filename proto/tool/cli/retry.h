@@ -32,8 +32,10 @@ bool retry_repeats(struct patience *patience, const struct tool *tool,
 /* Works like shoal_call, but repeats a failed request as long as retry_repeats allows. */
 MUST_CHECK int retry_call(struct patience *patience, const struct tool *tool,
                           const struct shoal_request *request, struct shoal_reply *ret_reply);
-/* Asks a node for the cluster's limits. On failure, it prints the cause on standard error and
- * returns false. */
+/* Returns a node's hello, which the caller owns. On failure, it prints the cause on standard error
+ * and returns NULL. */
+json_t *retry_ask_hello(struct patience *patience, const struct tool *tool);
+/* Asks for the cluster's limits in the same way, and returns false on failure. */
 MUST_CHECK bool retry_ask_limits(struct patience *patience, const struct tool *tool,
                                  struct key_limits *ret_limits);
 /* Asks for the cluster's layout in the same way. The caller zeroes `*ret_route` first, and frees it

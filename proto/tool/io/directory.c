@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 int directory_sync_parent(const char *path)
@@ -98,6 +99,20 @@ bool files_share_device(const char *one, const char *other)
     return stat(one, &a) == 0 && stat(other, &b) == 0 && a.st_dev == b.st_dev;
 }
 
+uint64_t directory_free_bytes(const char *path)
+{
+    struct statvfs status;
+
+    return statvfs(path, &status) == 0 ? (uint64_t)status.f_bavail * status.f_frsize : 0;
+}
+
+uint64_t file_free_bytes(FILE *file)
+{
+    struct statvfs status;
+
+    return fstatvfs(fileno(file), &status) == 0 ? (uint64_t)status.f_bavail * status.f_frsize : 0;
+}
+
 static FILE *stream_of(int fd, const char *mode)
 {
     FILE *file = fd < 0 ? NULL : fdopen(fd, mode);
@@ -128,6 +143,11 @@ int file_sync_and_close(FILE *file)
     const int r = fflush(file) == 0 && fsync(fileno(file)) == 0 ? 0 : -errno;
 
     return fclose(file) != 0 && r == 0 ? -errno : r;
+}
+
+int file_close(FILE *file)
+{
+    return fclose(file) == 0 ? 0 : -errno;
 }
 
 int file_size(const char *path, uint64_t *ret_size)

@@ -20,12 +20,16 @@ MUST_CHECK int directory_each(const char *path, void (*visit)(void *context, con
 /* Whether `path`, which need not exist, is `directory` or lies below it. */
 bool directory_contains(const char *directory, const char *path);
 bool files_share_device(const char *one, const char *other);
+/* Both return the room that is left on the file system, or 0 if it does not tell. */
+uint64_t directory_free_bytes(const char *path);
+uint64_t file_free_bytes(FILE *file);
 
 /* Opens a file for reading, or returns NULL and sets errno. It opens only regular files, so that it
  * cannot block. */
 FILE *file_open(const char *path);
 FILE *file_create(const char *path);
 MUST_CHECK int file_sync_and_close(FILE *file); /* closes the file even if the sync fails */
+MUST_CHECK int file_close(FILE *file);
 MUST_CHECK int file_size(const char *path, uint64_t *ret_size);
 MUST_CHECK int file_empty(const char *path);
 MUST_CHECK int file_move(const char *from, const char *to);

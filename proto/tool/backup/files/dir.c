@@ -156,7 +156,8 @@ static bool sync_folder(struct backup_dir *dir, const char *folder)
 {
     struct path path;
 
-    return succeeded(dir, directory_sync(dir_path(dir, folder, NULL, &path)), "sync", path.text);
+    return dir->is_scratch ||
+           succeeded(dir, directory_sync(dir_path(dir, folder, NULL, &path)), "sync", path.text);
 }
 
 /* --- writing a file --- */
@@ -198,7 +199,7 @@ bool dir_commit_file(struct backup_dir *dir, struct stream *stream, const struct
     struct path path;
 
     stream_write_end(stream);
-    stream_fail(stream, file_sync_and_close(TAKE(stream->file)));
+    stream_fail(stream, (dir->is_scratch ? file_close : file_sync_and_close)(TAKE(stream->file)));
     stream_fini(stream);
     (void)unfinished_path(dir, stream, &path);
     if (stream->outcome == 0)

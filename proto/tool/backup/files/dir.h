@@ -31,6 +31,7 @@ struct backup_file {
 struct backup_dir {
     char *path;
     struct stream_codec codec;
+    bool is_scratch; /* It need not outlast a crash (scratch.h). */
     int writer_lock, reader_lock;
     struct backup_file *files; /* one for each backup, the oldest first (catalog.h) */
     size_t count;

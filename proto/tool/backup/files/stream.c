@@ -4,6 +4,7 @@
 #include "proto/base/hash.h"
 #include "proto/base/memory.h"
 #include "proto/base/text_file.h"
+#include "proto/tool/io/directory.h"
 
 #include <errno.h>
 #include <zstd.h>
@@ -133,6 +134,10 @@ static bool unseal(const struct stream *stream, bool last, uint8_t *data, size_t
 
 static void put(struct stream *stream, struct bytes bytes)
 {
+    const uint64_t kept_free = stream->codec->kept_free;
+
+    if (kept_free > 0 && file_free_bytes(stream->file) < kept_free + bytes.size)
+        stream_fail(stream, -ENOSPC);
     if (stream->outcome == 0 && fwrite(bytes.data, 1, bytes.size, stream->file) != bytes.size)
         stream_fail(stream, errno ? -errno : -EIO);
     stream->file_size += bytes.size;

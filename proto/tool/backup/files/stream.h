@@ -26,6 +26,7 @@ enum stream_outcome {
 struct stream_codec {
     uint64_t key_id;
     uint8_t key[STREAM_KEY_SIZE];
+    uint64_t kept_free; /* A write that would leave less room on the disk fails with -ENOSPC. */
     struct ZSTD_CCtx_s *compressor;
     struct ZSTD_DCtx_s *decompressor;
     struct buffer stored; /* one frame in the form that it has in the file */
