@@ -202,10 +202,16 @@ static struct register_outcome judge_items(struct register_state *state, const s
         outcome = try_step(step->refusal == REGISTER_DONE ? state : &trial, step, *rules);
     register_state_expire(state, rules->wall_ms);
     outcome.index = step->index;
-    if (step->refusal == REGISTER_DONE || outcome.verdict != REGISTER_DONE)
-        return outcome;
-    return (struct register_outcome){
-        .verdict = step->refusal, .version = step->version, .index = step->loser};
+    if (outcome.verdict != REGISTER_DONE) {
+        outcome.index |= (uint64_t)RANK_HOME << RANK_SHIFT;
+    } else if (step->refusal != REGISTER_DONE) {
+        const uint64_t rank = step->names.size == 1 ? step->names.data[0] : RANK_NONE;
+
+        outcome = (struct register_outcome){.verdict = step->refusal,
+                                            .version = step->version,
+                                            .index = step->loser | rank << RANK_SHIFT};
+    }
+    return outcome;
 }
 
 static struct register_outcome decide(struct register_state *state, const struct step *step,

@@ -43,11 +43,18 @@ struct step {
      * lock has failed. `refusal` says why it has failed, and is REGISTER_DONE if none has. */
     uint8_t index, loser;
     enum register_verdict refusal;
-    /* For `lock` the home, for `ask` the guest, and for `decide` the list of written guests. */
+    /* For `lock` the home, for `ask` the guest, and for `decide` the list of written guests. A
+     * `decide` with a refusal writes none, and has one byte instead: the rank of `loser`. */
     struct bytes names;
     /* For `lock` and `decide`. With REGISTER_GET, the step's answer has the register's value. */
     struct register_request write;
 };
+
+/* A refusal of `decide` names its item twice in the outcome's `index`. The lower 32 bits have its
+ * place in the client's order. But the receipt also answers repeats, which may have another order.
+ * So the upper bits have its *rank*: RANK_HOME, or for a guest its place in the coordinator's
+ * order, counted from 1. Nodes of 0.15 give no rank, and ignore it. */
+enum { RANK_NONE = 0, RANK_HOME = UINT8_MAX, RANK_SHIFT = 32 };
 
 void step_encode(const struct step *step, struct buffer *buffer);
 MUST_CHECK bool step_decode(struct bytes bytes, struct step *ret_step);

@@ -114,6 +114,7 @@ static void begin_decide(struct requests *requests, struct transaction *txn)
         step.refusal = txn->refusal;
         step.loser = (uint8_t)txn->loser->index;
         step.version = txn->loser->version;
+        buffer_append_u8(&guests, (uint8_t)(txn->loser - txn->items + 1));
     }
     step.names = buffer_bytes(&guests);
     step.index = (uint8_t)home->index;

@@ -143,6 +143,19 @@ static void take_old_id(struct requests *requests, struct transaction *txn,
     transaction_fail(requests, txn, &why, details);
 }
 
+/* Returns the place, in this request's order, of the item that the home's refusal is about. */
+static unsigned refused_index(struct transaction *txn, struct register_outcome outcome)
+{
+    const uint64_t rank = outcome.index >> RANK_SHIFT;
+
+    static_assert((int)RPC_TRANSACTION_ITEMS_MAX < RANK_HOME);
+    if (rank == RANK_HOME)
+        return home_of(txn)->index;
+    if (rank == RANK_NONE || rank >= txn->count)
+        return (uint32_t)outcome.index;
+    return txn->items[rank - 1].index;
+}
+
 /* With any answer but `committed`, the home has fenced the attempt. */
 static void take_decision(struct requests *requests, struct transaction *txn,
                           struct register_outcome outcome)
@@ -161,7 +174,7 @@ static void take_decision(struct requests *requests, struct transaction *txn,
         register_explain_refusal(&outcome, &why);
         transaction_fail(requests, txn, &why, RPC_NOT_APPLIED);
     } else {
-        transaction_refuse(requests, txn, outcome, (unsigned)outcome.index);
+        transaction_refuse(requests, txn, outcome, refused_index(txn, outcome));
     }
 }
 

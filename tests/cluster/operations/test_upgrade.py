@@ -17,7 +17,7 @@ from harness.c_programs import CC, FLAGS, WRITES_REACH_ALL, run_program
 from harness.changes import command, filled, repeating
 from harness.cluster import SHOALD, located, refused, shoal as tool, wait_until, wait_voting, wait_whole
 from harness.doctor import buckets, doctor, marks
-from harness.gateway import Gateway
+from harness.gateway import Gateway, uuid7
 from harness.node_client import NodeClient
 from harness.old_programs import old_shoald, old_tool, old_tree, switch
 from harness.python_client import shoal
@@ -525,6 +525,18 @@ def test_a_new_node_takes_hot_items_beside_0_15(cluster):
         new.call('register_commit', items)
         assert [value_at(old[0], each['key']) for each in items] == [b'1'] * 3
     refused('bad_request', "unknown field 'hot'", old[0].call, 'register_commit', items)
+
+
+def test_both_releases_read_the_index_of_each_others_conflicts(cluster):
+    nodes = new, old, _ = start_beside_0_15(cluster, 'abc')
+    wait_transactions(nodes)
+    for number in range(36):  # so that both releases are the proposers of some
+        items = [item(f'{name}{number}', add=1) for name in 'bca']
+        items[number % 3]['if_exists'] = True
+        options = {'request_id': bytes.fromhex(uuid7()), 'retry': True}
+        for node in (new, old) if number % 2 else (old, new):
+            error = refused('conflict', '', node.call, 'register_commit', items, options)
+            assert error.details['index'] == number % 3
 
 
 def test_an_exact_restore_works_at_a_node_of_0_15(cluster):

@@ -200,10 +200,11 @@ static void test_a_conflict_names_the_first_item_that_fails(void **state)
         uint8_t home, loser;
         int64_t home_max;
         enum register_verdict verdict;
-        unsigned index;
-    } cases[] = {{1, 2, 0, REGISTER_OUT_OF_BOUNDS, 1},
-                 {1, 2, 1, REGISTER_CONFLICT, 2},
-                 {2, 1, 0, REGISTER_CONFLICT, 1}};
+        uint64_t index;
+        const char *rank; /* a coordinator of 0.15 sends none */
+    } cases[] = {{1, 2, 0, REGISTER_OUT_OF_BOUNDS, 1 | (uint64_t)RANK_HOME << RANK_SHIFT, "\7"},
+                 {1, 2, 1, REGISTER_CONFLICT, 2 | UINT64_C(7) << RANK_SHIFT, "\7"},
+                 {2, 1, 0, REGISTER_CONFLICT, 1, ""}};
 
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
         struct step step = step_of(STEP_DECIDE, ONE);
@@ -213,6 +214,7 @@ static void test_a_conflict_names_the_first_item_that_fails(void **state)
         step.refusal = REGISTER_CONFLICT;
         step.index = cases[i].home;
         step.loser = cases[i].loser;
+        step.names = bytes_of_string(cases[i].rank);
         step.write.max = cases[i].home_max;
         outcome = run(step);
         assert_true(outcome.verdict == cases[i].verdict && outcome.index == cases[i].index);
