@@ -122,7 +122,9 @@ paths:
     post:
       operationId: addToRegister
       summary: Adds to a value of decimal digits. An absent one counts as 0, and only then gets `ttl_ms`.
-      parameters: [*base64, *timeout, *ifMatch, *ifNoneMatch, *once, *ttl]
+      parameters: [*base64, *timeout, *ifMatch, *ifNoneMatch, *ttl,
+                   {name: Idempotency-Key, in: header, required: true, schema: {type: string},
+                    description: "A new UUID of version 7, or `none` to accept that a repeated request counts twice."}]
       requestBody:
         required: true
         content:
@@ -414,7 +416,11 @@ paths:
           description: All items are done.
           headers: &countHeaders {Shoal-Owners: *ownersHeader, Shoal-Fallbacks: *fallbacksHeader}
           content: &results {application/json: {schema: {$ref: "#/components/schemas/Results"}}}
-        "207": {description: Some results have an `error`., headers: *countHeaders, content: *results}
+        "207": {description: "Some or all gets have failed, and their results have an `error`.", headers: *countHeaders, content: *results}
+        "424":
+          description: Some or all writes have failed, and their results have an `error`. The others are done.
+          headers: *countHeaders
+          content: *results
         default: *failure
 
   /v1/commit:
@@ -423,8 +429,8 @@ paths:
       summary: Changes several registers of any buckets together, or not at all.
       description: >-
         It may have 100 items with 4 MiB in all, each for another register. Later releases may allow more. An
-        Idempotency-Key covers all items, in their order. A conflict has the `index` of the first item that fails,
-        and the `version` of its register.
+        Idempotency-Key covers all items, in any order, and is required if one of them has `add`. A conflict has
+        the `index` of the first item that fails, and the `version` of its register.
       parameters: [*timeout, *once]
       requestBody:
         required: true
@@ -544,7 +550,8 @@ components:
       in: header
       description: >-
         A new UUID of version 7. With it, the same request can be repeated at any gateway, and takes effect once.
-        A register remembers it for a minute, or until 4,000 later writes have arrived.
+        A register remembers it for a minute, or until 4,000 later writes have arrived. The value `none` gives no
+        key, and accepts that a repeated request counts twice.
       schema: {type: string}
     ifMatch: {name: If-Match, in: header, description: "ETags, which may be weak, or `*` for any value.", schema: {type: string}}
     ifNoneMatch: {name: If-None-Match, in: header, description: "ETags, or `*` for absent.", schema: {type: string}}

@@ -89,6 +89,7 @@ static const char *phrase_of(unsigned status)
                    {404, "Not Found"},
                    {409, "Conflict"},
                    {412, "Precondition Failed"},
+                   {424, "Failed Dependency"},
                    {503, "Service Unavailable"}};
 
     for (unsigned i = 0; i < ARRAY_SIZE(phrases); i++) {
@@ -98,8 +99,10 @@ static const char *phrase_of(unsigned status)
     return status < 500 ? "Refused" : "Failed";
 }
 
-static enum gateway_result result_of(unsigned status)
+static enum gateway_result result_of(const struct http_request *request, unsigned status)
 {
+    if (status == HTTP_WRITES_FAILED)
+        status = request->item_status;
     if (status < 400 || status == 404 || status == 409 || status == 412)
         return GATEWAY_DONE;
     return status < 500 ? GATEWAY_CLIENT_ERROR : GATEWAY_SERVER_ERROR;
@@ -134,7 +137,7 @@ bool http_answer_head(struct http_request *request, unsigned status, const char 
     text_add(output, "\r\n");
     text_add(output, fixed_headers);
     text_add(output, "\r\n");
-    gateway_request_ended(request->call.connection, result_of(status), request->began_us);
+    gateway_request_ended(request->call.connection, result_of(request, status), request->began_us);
     request->reserved = 0;
     http_count_memory(request);
     return has_body;
@@ -240,7 +243,7 @@ json_t *http_json_failure(const struct http_request *request, const struct shoal
     return json;
 }
 
-static unsigned status_of(const struct http_request *request, const struct shoal_reply *reply)
+unsigned http_status_of(const struct http_request *request, const struct shoal_reply *reply)
 {
     static const struct {
         unsigned status;
@@ -282,7 +285,7 @@ static unsigned status_of(const struct http_request *request, const struct shoal
 void http_fail(struct http_request *request, const struct shoal_reply *reply)
 {
     json_t *failure = http_json_failure(request, reply);
-    const unsigned status = status_of(request, reply);
+    const unsigned status = http_status_of(request, reply);
 
     /* libshoal's message about a token names a node, and does not say how HTTP sends one. */
     if (status == 401 && !*shoal_reason_of(reply))

@@ -55,6 +55,13 @@ static size_t memory_of(const struct http_batch *batch)
     return batch->count * ITEM_SIZE + batch->size;
 }
 
+static unsigned status_of(const struct http_batch *batch)
+{
+    if (batch->failed == 0)
+        return 200;
+    return batch->items[0].plain.method == SHOAL_GET ? 207 : HTTP_WRITES_FAILED;
+}
+
 static void answer(struct http_request *request)
 {
     static const char opening[] = "{\"results\":[", closing[] = "]}\n";
@@ -65,7 +72,7 @@ static void answer(struct http_request *request)
     for (size_t i = 0; i < batch->count; i++)
         size += (i > 0) + batch->items[i].result.size;
     http_header_counts(request, batch->counts);
-    if (!http_answer_head(request, batch->failed ? 207 : 200, HTTP_JSON, size))
+    if (!http_answer_head(request, status_of(batch), HTTP_JSON, size))
         return;
     text_add(output, opening);
     for (size_t i = 0; i < batch->count; i++) {
@@ -137,6 +144,7 @@ static void on_item(struct gateway_call *call, struct shoal_reply *reply)
     note_counts(&batch->counts, reply->counts);
     if (reply->failed) {
         batch->in_doubt |= http_may_apply(request, reply);
+        request->item_status = MAX(request->item_status, http_status_of(request, reply));
         http_forget_id(reply);
         keep_error(item, http_json_failure(request, reply));
     } else if (!call->connection->gone && !keep_state(item, reply)) {

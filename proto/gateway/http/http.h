@@ -34,6 +34,10 @@
  * overwrite values that it never saw. */
 #define HTTP_CONTEXT_TOO_LARGE "too-large"
 
+/* The status of a batch in which a write has failed. Others may have been applied, so it must be
+ * one that HTTP libraries do not repeat. Some repeat 408, 409, 413, 429 and most from 500 on. */
+enum { HTTP_WRITES_FAILED = 424 };
+
 /* The headers that the gateway reads. */
 enum http_field {
     FIELD_HOST,
@@ -109,6 +113,7 @@ struct http_request {
     bool removes; /* the request removes elements or fields of a set or map */
     struct http_lock *lock;
     struct http_batch *batch;
+    unsigned item_status;    /* the highest status that a failed write of a batch would get alone */
     struct json_items items; /* of a transaction */
 
     size_t head_size;
@@ -178,6 +183,8 @@ uint64_t http_commit_mask(const struct shoal_commit_request *commit);
  * id of all zeroes stays unchanged. */
 void http_toggle_id(uint64_t mask, uint8_t id[static SHOAL_REQUEST_ID_SIZE]);
 MUST_CHECK bool http_read_idempotency_key(struct http_request *request, struct bytes text);
+/* Refuses an add to a register unless the request has an Idempotency-Key, which may be `none`. */
+MUST_CHECK bool http_allow_add(struct http_request *request);
 bool http_may_apply(const struct http_request *request, const struct shoal_reply *reply);
 /* http_explain_key_refusal returns whether a register has refused the write because the time in its
  * Idempotency-Key is too old or too far ahead. If so, it writes the message for the client. */
@@ -219,6 +226,7 @@ void http_answer_json(struct http_request *request, unsigned status, json_t *jso
 bool http_refuse(struct http_request *request, unsigned status, const char *code,
                  const char *format, ...) __attribute__((format(printf, 4, 5)));
 #define HTTP_BAD(request, ...) http_refuse(request, 400, "bad_request", __VA_ARGS__)
+unsigned http_status_of(const struct http_request *request, const struct shoal_reply *reply);
 void http_fail(struct http_request *request, const struct shoal_reply *reply);
 json_t *http_json_error(const char *code, const char *message);
 json_t *http_json_failure(const struct http_request *request, const struct shoal_reply *reply);

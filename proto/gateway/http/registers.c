@@ -255,7 +255,8 @@ void http_register_write(struct http_request *request)
     if (write->method == SHOAL_REGISTER_PUT)
         write->value = http_view(&request->body);
     if (!conditions_are_well_formed(request) ||
-        (write->method == SHOAL_REGISTER_ADD && !read_addition(request, write)))
+        (write->method == SHOAL_REGISTER_ADD &&
+         !(read_addition(request, write) && http_allow_add(request))))
         return;
     translated = translate_conditions(request, &write->options);
     request->id_mask = http_register_mask(write);

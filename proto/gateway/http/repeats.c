@@ -12,6 +12,11 @@
 
 #define DAY_MS UINT64_C(86400000)
 
+/* It has no character that JSON escapes, so that people can copy it from the raw answer. */
+#define KEY_RECIPE                                                                                 \
+    "In a shell, `printf %%012x $(date +%%s)000; od -An -N10 -tx1 /dev/urandom | tr -d ' '` "      \
+    "makes one"
+
 static uint64_t time_of(const uint8_t id[static SHOAL_REQUEST_ID_SIZE])
 {
     return bytes_load_big64(id) >> 16;
@@ -23,19 +28,32 @@ bool http_read_idempotency_key(struct http_request *request, struct bytes text)
 {
     struct shoal_options *options = &request->options.plain;
     const uint64_t now_ms = shoal_unix_ms(NULL);
+    uint64_t id_ms;
     size_t size;
-    const int r = sodium_hex2bin(options->request_id, SHOAL_REQUEST_ID_SIZE,
-                                 (const char *)text.data, text.size, "-\"", &size, NULL);
-    const uint64_t id_ms = time_of(options->request_id);
+    int r;
 
+    if (text_is(text, "none") || text_is(text, "\"none\""))
+        return true;
+    r = sodium_hex2bin(options->request_id, SHOAL_REQUEST_ID_SIZE, (const char *)text.data,
+                       text.size, "-\"", &size, NULL);
+    id_ms = time_of(options->request_id);
     if (r || size != SHOAL_REQUEST_ID_SIZE || id_ms > now_ms + DAY_MS || id_ms + DAY_MS < now_ms) {
         return HTTP_BAD(request,
-                        "an Idempotency-Key is a new UUID of version 7: 12 hexadecimal "
-                        "digits with the present time in Unix milliseconds, then 20 random ones");
+                        "an Idempotency-Key is a new UUID of version 7: 12 hexadecimal digits with "
+                        "the present time in Unix milliseconds, then 20 random ones. " KEY_RECIPE);
     }
     options->set |= SHOAL_OPTION_REQUEST_ID | SHOAL_OPTION_RETRY;
     options->retry = true; /* another gateway may have sent it */
     return true;
+}
+
+bool http_allow_add(struct http_request *request)
+{
+    return request->fields[FIELD_IDEMPOTENCY_KEY].data ||
+           HTTP_BAD(request, "an add to a register needs the header Idempotency-Key, because HTTP "
+                             "libraries repeat requests by themselves, and it would count twice. "
+                             "Give each write a new UUID of version 7. " KEY_RECIPE
+                             ". To accept the risk instead, send Idempotency-Key: none");
 }
 
 /* --- ids --- */
@@ -80,16 +98,16 @@ uint64_t http_change_mask(const struct shoal_change_request *change)
     return add_part(http_plain_mask(&change->options), 'x', change->has_expiry, change->expires_ms);
 }
 
-/* The order of the items counts, because a repeated conflict tells the index of the first one.
+/* A sum does not depend on the order of the items, which a client may take from a hash table.
  * `hot` does not count, because naming the item that is marked anyway makes no other commit. */
 uint64_t http_commit_mask(const struct shoal_commit_request *commit)
 {
-    uint64_t mask = 0;
+    uint64_t sum = 0;
 
     for (size_t i = 0; i < commit->op_count; i++) {
         const struct shoal_op *op = &commit->ops[i];
+        uint64_t mask = add_part(0, 'o', true, op->action);
 
-        mask = add_part(mask, 'o', true, op->action);
         mask = add_part(mask, 'b', true, digest64(http_bytes(op->bucket)));
         mask = add_part(mask, 'k', true, digest64(http_bytes(op->key)));
         mask = add_part(mask, 'v', true, digest64(http_bytes(op->value)));
@@ -98,9 +116,9 @@ uint64_t http_commit_mask(const struct shoal_commit_request *commit)
         mask = add_part(mask, 'n', op->version != 0, op->version);
         mask = add_part(mask, 'l', op->ttl_ms != 0, op->ttl_ms);
         mask = add_part(mask, '<', op->has_min, (uint64_t)op->min);
-        mask = add_part(mask, '>', op->has_max, (uint64_t)op->max);
+        sum += add_part(mask, '>', op->has_max, (uint64_t)op->max);
     }
-    return mask;
+    return sum;
 }
 
 void http_toggle_id(uint64_t mask, uint8_t id[static SHOAL_REQUEST_ID_SIZE])

@@ -49,6 +49,15 @@ static void on_commit(struct gateway_call *call, struct shoal_reply *reply)
         http_fail(request, reply);
 }
 
+static bool has_add(const struct shoal_commit_request *commit)
+{
+    for (size_t i = 0; i < commit->op_count; i++) {
+        if (commit->ops[i].action == SHOAL_OP_ADD)
+            return true;
+    }
+    return false;
+}
+
 void http_commit(struct http_request *request)
 {
     struct shoal_commit_request commit;
@@ -64,6 +73,8 @@ void http_commit(struct http_request *request)
         HTTP_BAD(request, "ttl_ms " TTL_UNIX_TIME_TEXT);
         return;
     }
+    if (has_add(&commit) && !http_allow_add(request))
+        return;
     commit.timeout_ms = request->options.plain.timeout_ms;
     request->id_mask = http_commit_mask(&commit);
     memcpy(commit.retry_of, request->options.plain.request_id, SHOAL_REQUEST_ID_SIZE);

@@ -78,7 +78,7 @@ def outcome_of(error: dict[str, Any] | None) -> list[Any]:
 def gateway(cluster: Cluster, proxy: Proxy) -> Iterator[Commit]:
     def commit(items: list[Item], id: str = '') -> list[Any]:
         answer = http(None, 'POST', f'/v1/commit?timeout_ms={REQUEST_TIMEOUT_MS}', {'items': items},
-                      **({'Idempotency_Key': id} if id else {}))
+                      Idempotency_Key=id or 'none')
         return outcome_of(None if answer.status == 204 else answer.json)
 
     http = Gateway(cluster, [proxy]).start().http()

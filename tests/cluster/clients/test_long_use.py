@@ -125,7 +125,7 @@ def test_only_the_remembered_ids_grow_with_idempotency_keys(cluster, rounds):
     http.check = lambda *_: None  # other tests compare the answers with the OpenAPI file, which is slow
     for with_key in False, True:
         def named():
-            return {'Idempotency_Key': uuid7()} if with_key else {}
+            return {'Idempotency_Key': uuid7() if with_key else 'none'}
         for name, (write, kept) in patterns.items():
             key = f'{name}-{with_key}'
             check_growth(node, key, lambda: write(key), rounds, kept if with_key else NOTHING)

@@ -128,7 +128,7 @@ def through_http(cluster, proxy, cases):
                    'context': {'Shoal_Context': base64.b64encode(options.get('context', b'')).decode()},
                    }.get(bucket, {})
         if call == 'register_add':
-            body = {'add': 1, **options}
+            body, headers = {'add': 1, **options}, {'Idempotency_Key': 'none', **headers}
         query = '' if headers or call == 'register_add' else urllib.parse.urlencode(options).lower()
         http = gateway.http()
         http.check = lambda *_: None  # other tests compare the answers with the OpenAPI file, which is slow

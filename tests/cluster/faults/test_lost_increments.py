@@ -53,7 +53,7 @@ def test_their_context_is_refused_and_takes_nothing(cluster):
     batch = {'delete': [{'key': 'map', 'context': texts['map']}]}
     for error in (http(409, 'DELETE', '/v1/keys/b/counter', Shoal_Context=texts['counter']).json,
                   http(409, 'POST', '/v1/maps/b/map', {'remove': ['n'], 'context': texts['map']}).json,
-                  http(207, 'POST', '/v1/batch/b', batch).json['results'][0]['error']):
+                  http(424, 'POST', '/v1/batch/b', batch).json['results'][0]['error']):
         assert error['code'] == 'context_expired' and not error.get('may_apply')
 
     assert get(b, 'counter')['values'] == [b'2']

@@ -11,7 +11,7 @@ import time
 import pytest
 
 from harness.cluster import SLOW_S, TOOL, refused, wait_until
-from harness.gateway import METHODS, SPECIFICATION, Gateway, quote, specification, uuid7
+from harness.gateway import METHODS, NO_KEY, SPECIFICATION, Gateway, quote, specification, uuid7
 from harness.proxy import Proxy
 
 ALL_BYTES = bytes(range(256))
@@ -121,10 +121,10 @@ def test_registers_follow_the_conditions_of_http(cluster):
     touched = http(204, 'PATCH', path + '?ttl_ms=600000').headers['ETag']
     assert 'Shoal-Expires-Ms' in http(200, 'HEAD', path, If_Match=touched).headers
     http(400, 'PATCH', path)
-    assert http(200, 'POST', path, {'add': -1}).json['count'] == str(int(BIG) - 1)
-    http(409, 'POST', path, {'add': '-1', 'min': BIG})
-    http(409, 'POST', path, {'add': '-1', 'min': BIG}, If_None_Match=first)
-    http(412, 'POST', path, {'add': -1}, If_Match=touched)
+    assert http(200, 'POST', path, {'add': -1}, **NO_KEY).json['count'] == str(int(BIG) - 1)
+    http(409, 'POST', path, {'add': '-1', 'min': BIG}, **NO_KEY)
+    http(409, 'POST', path, {'add': '-1', 'min': BIG}, If_None_Match=first, **NO_KEY)
+    http(412, 'POST', path, {'add': -1}, If_Match=touched, **NO_KEY)
     http(204, 'DELETE', path, If_Match='*')
     http(404, 'GET', path)
 
@@ -171,7 +171,7 @@ def test_data_types_batches_and_pages(cluster):
 
     batch = '/v1/batch/b?registers=true'
     http(200, 'POST', batch, {'put': [{'key': 'r', 'value': '1'}]})
-    taken, free = http(207, 'POST', batch, {'put': [{'key': key, 'value': '2', 'version': 0} for key in 'rs']}
+    taken, free = http(424, 'POST', batch, {'put': [{'key': key, 'value': '2', 'version': 0} for key in 'rs']}
                        ).json['results']
     assert taken['error']['code'] == 'conflict', taken
     http(200, 'POST', batch, {'delete': [{'key': 'r', 'version': taken['error']['version']}]})
@@ -278,9 +278,52 @@ def test_503_means_that_nothing_was_written(cluster):
                            'timeout': (504, 504), 'disk_full': (507, 507)}.items():
         for (method, *request), may_apply in itertools.product(writes, (False, True)):
             proxy.faults = {method: [code, 'planted', {'may_apply': may_apply}]}
-            assert http(statuses[may_apply], *request).json['may_apply'] == may_apply, (code, request)
+            error = http(statuses[may_apply], *request, **NO_KEY).json
+            assert error['may_apply'] == may_apply, (code, request)
     proxy.faults = {'get': ['unavailable', 'planted', {}]}
     http(503, 'GET', '/v1/keys/b/k')
+
+
+def test_a_batch_with_a_failed_write_has_an_error_status(cluster):
+    def failures(status, query, method, *items):
+        answer = http(status, 'POST', f'/v1/batch/b?{query}', {method: list(items)})
+        return [result.get('error', {}).get('code') for result in answer.json['results']]
+
+    def errors():
+        return [http.metric(f'{side}_errors_total') for side in ('client', 'server')]
+
+    (node,), _, http = start(cluster)
+    good, large = {'key': 'a', 'value': 'v'}, {'key': 'b', 'value': 'v' * (2 << 20)}
+    _, of_server = errors()
+    for query in '', 'registers=true':
+        assert failures(424, query, 'put', large, good) == ['too_large', None]
+        assert failures(424, query, 'put', large) == ['too_large']
+    assert failures(424, 'registers=true', 'delete', {'key': 'a', 'version': 1}) == ['conflict']
+    assert errors() == [4, of_server]  # A conflict is nobody's error, as for a single write.
+    node.kill()
+    assert all(failures(424, 'timeout_ms=100', 'delete', {'key': 'a'}, {'key': 'b'}))
+    assert errors() == [4, of_server + 1]
+    assert all(failures(207, 'timeout_ms=100', 'get', {'key': 'a'}))
+
+
+def test_an_add_to_a_register_needs_an_idempotency_key(cluster):
+    _, _, http = start(cluster)
+    items = [{'bucket': 'b', 'key': 'k', 'put': 'v'}, {'bucket': 'b', 'key': 'n', 'add': 1}]
+    adds = [(200, '/v1/registers/b/n', {'add': 1}), (204, '/v1/commit', {'items': items}),
+            (204, '/v1/commit', {'items': items[::-1]})]
+    for number, (status, path, body) in enumerate(adds):
+        error = http(400, 'POST', path, body)
+        assert not error.json['may_apply'] and 'Idempotency-Key: none' in error.json['message']
+        recipe, = re.findall('`(.*)`', error.body.decode())  # People copy it from the raw JSON.
+        key = subprocess.check_output(['sh', '-c', recipe], text=True).strip()
+        for header in key, key, 'none', '"none"':
+            http(status, 'POST', path, body, Idempotency_Key=header)
+        for header in '', 'null', 'none2':
+            assert recipe in http(400, 'POST', path, body, Idempotency_Key=header).json['message']
+        assert int(http(200, 'GET', '/v1/registers/b/n').body) == 3 * (number + 1)
+    http(400, 'POST', '/v1/registers/b/n', {'add': 1}, If_Match='"1", "2"')
+    http(204, 'POST', '/v1/commit', {'items': items[:1]})
+    http(200, 'POST', '/v1/counters/b/c', {'add': 1}, **NO_KEY)
 
 
 def test_another_write_with_the_same_name_is_no_repeat(cluster):

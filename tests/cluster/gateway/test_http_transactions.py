@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Commits and snapshots over HTTP and in the tool, which share their JSON and libshoal."""
 import base64
+import itertools
 import json
 import pathlib
 from typing import Any
@@ -9,7 +10,7 @@ import pytest
 
 from harness.client_rules import behind_proxies
 from harness.cluster import Cluster, shoal, wait_until
-from harness.gateway import Gateway, uuid7
+from harness.gateway import NO_KEY, Gateway, uuid7
 from harness.proxy import WITHHOLD, Proxy
 from harness.redis_port import start as start_redis
 from harness.tokens import start_with_tokens
@@ -54,7 +55,7 @@ def test_each_kind_of_item_is_committed_and_read(cluster: Cluster) -> None:
     raw, large = {'base64': base64.b64encode(b'\xff\0\t').decode()}, 2 ** 63 - 1
     http(204, 'POST', '/v1/commit', body(
         item('text', put='é\0', ttl_ms='3600000'), item(raw, raw, put=raw, if_absent=True),
-        item('n', add=str(large), max=large), item('gone', put=''), item('none', if_match=0)))
+        item('n', add=str(large), max=large), item('gone', put=''), item('none', if_match=0)), **NO_KEY)
     wanted = body(item('text'), item(raw, raw), item('n'), item('gone'), item('none'))
     text, binary, number, gone, none = http(200, 'POST', '/v1/snapshot', wanted).json['results']
     assert [each['value'] for each in (text, binary, number, gone)] == ['é\0', raw, str(large), '']
@@ -87,7 +88,7 @@ def test_a_conflict_has_its_index_and_the_status_of_a_single_write(cluster: Clus
         sent = body(item('z', put='v', if_absent=True), failing, item('a', if_exists=True))
         wanted = {'code': 'conflict', 'index': 1, 'version': version * (failing['key'] == 'n'),
                   'may_apply': False}
-        for headers in {}, *[{'Idempotency_Key': uuid7()}] * 2:
+        for headers in NO_KEY, *[{'Idempotency_Key': uuid7()}] * 2:
             assert wanted.items() <= http(status, 'POST', '/v1/commit', sent, **headers).json.items()
         error = json.loads(tool(node, 'commit', sent, '--json', code=4).stdout)['error']
         assert wanted.items() <= error.items()
@@ -125,7 +126,7 @@ def test_faulty_json_is_refused_with_its_cause(cluster: Cluster) -> None:
               ('commit', {**body(item('first', put='v')), 'if_match': 7}, 'no other member', None),
               ('commit', {'items': None}, 'items', None)]
     for command, sent, words, index in cases:
-        error = http(400, 'POST', f'/v1/{command}', sent).json
+        error = http(400, 'POST', f'/v1/{command}', sent, **NO_KEY if command == 'commit' else {}).json
         assert words in error['message'] and error.get('index') == index, (sent, error)
         assert error['message'] in tool(node, command, sent, code=2).stderr
     twice = '{"items": [{"bucket": "b", "key": "first", "put": "v", "if_match": 7, "if_match": 0}]}'
@@ -173,6 +174,35 @@ def test_an_idempotency_key_covers_all_items(cluster: Cluster) -> None:
         http(status, 'POST', '/v1/commit', body(item('k', if_match=given), count), Idempotency_Key=key)
 
 
+# Their homes are the last by name, the add that the gateway marks, and the last of the marked items.
+SHAPES = [{'a': {'add': -1}, 'b': {'add': 1}, 'c': {'put': '0'}},
+          {'a': {'add': -1}, 'b': {'put': '0'}, 'c': {'put': '0'}},
+          {'a': {'add': -1, 'hot': True}, 'b': {'add': 1, 'hot': True}, 'c': {'put': '0'}}]
+
+
+def test_a_commit_counts_once_in_any_order_of_its_items(cluster: Cluster) -> None:
+    node, http = start(cluster)
+    for number, shape in enumerate(SHAPES, 1):
+        key = uuid7()
+        for order in itertools.permutations(shape):
+            sent = body(*(item(name, **shape[name]) for name in order))
+            http(204, 'POST', '/v1/commit', sent, Idempotency_Key=key)
+        assert values(node, 'a') == [str(-number).encode()], shape
+
+
+def test_a_remembered_conflict_names_its_register_in_any_order(cluster: Cluster) -> None:
+    node, http = start(cluster)
+    for number, (shape, failing) in enumerate(itertools.product(SHAPES, 'abc')):
+        items = {name: item(name, str(number), **fields) for name, fields in shape.items()}
+        items[failing]['if_exists'] = True
+        key = uuid7()
+        for order in itertools.permutations('bca'):
+            error = http(412, 'POST', '/v1/commit', body(*map(items.get, order)), Idempotency_Key=key).json
+            index = order.index(failing)
+            assert error['index'] == index and error['message'].startswith(f'item {index}:'), (shape, order)
+            node.call('register_put', str(number), failing, '0')  # Now only the receipt can refuse it.
+
+
 def lose_first_answers(result: Json) -> None:
     """The `edit` of a proxy. The node has committed, but the connection falls silent before it says so."""
     if result.get('versions'):
@@ -195,12 +225,12 @@ def test_a_commit_whose_answer_is_lost_counts_once(cluster: Cluster) -> None:
     attempts = [(proxy, params[1]) for proxy in proxies for params in proxy.heard('register_commit')]
     assert len({proxy for proxy, _ in attempts}) > 1 and len({it['request_id'] for _, it in attempts}) == 1
     assert sum(not it.get('retry') for _, it in attempts) == 1
-    http(204, 'POST', '/v1/commit', move)
+    http(204, 'POST', '/v1/commit', move, **NO_KEY)
     assert values(node, 'from', 'to') == [b'-2', b'2']
 
     for proxy in proxies:
         proxy.edit = lose_all_answers
-    error = http(504, 'POST', '/v1/commit?timeout_ms=2000', move).json
+    error = http(504, 'POST', '/v1/commit?timeout_ms=2000', move, **NO_KEY).json
     for proxy in proxies:
         proxy.edit = None
     wait_until('the first attempt has counted', lambda: values(node, 'to') == [b'3'])

@@ -100,7 +100,8 @@ def check_manual(cluster, name):
         http(421, 'GET', '/v1/keys/b/k', Host='rebound.example')
         gateways[0].stop()
         for count in range(1, 5):
-            assert http(200, 'POST', '/v1/registers/ids/n', {'add': 1}).json['count'] == str(count)
+            added = http(200, 'POST', '/v1/registers/ids/n', {'add': 1}, Idempotency_Key=uuid7())
+            assert added.json['count'] == str(count)
             assert name == 'nginx' or Connection(redis_port)('incr', 'n') == count
 
 

@@ -17,6 +17,7 @@ from harness.cluster import (ANSWER_S, REQUEST_TIMEOUT_MS, SHOAL, SLOW_S, Node, 
 
 SPECIFICATION = pathlib.Path(__file__).parents[3] / 'proto/gateway/openapi.yaml'
 METHODS = 'get', 'put', 'post', 'patch', 'delete'
+NO_KEY = {'Idempotency_Key': 'none'}  # An add to a register needs this header, or a real key.
 # Those that an answer may have although the file does not name them.
 GENERAL_HEADERS = {'content-type', 'content-length', 'connection', 'date', 'cache-control', 'allow',
                    'x-content-type-options', 'cross-origin-resource-policy', 'www-authenticate'}

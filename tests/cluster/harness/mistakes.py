@@ -346,9 +346,11 @@ def run_http(cluster, node, cases):
         method, target, rest = (string.Template(case['code']).substitute(case) + ' ').split(' ', 2)
         body = json.loads(rest) if rest.startswith('{') else None
         headers = dict([rest.strip().split(':')]) if rest and body is None else {}
+        if body and target.startswith(('commit', 'registers/')):  # so that an add gets past its own check
+            headers['Idempotency_Key'] = 'none'
         answer = http(None, method, f'/v1/{target}', body, **headers)
         error = answer.json if answer.status >= 400 else {'code': 'ok', 'message': ''}
-        if answer.status == 207:
+        if answer.status in (207, 424):
             error = next(each['error'] for each in answer.json['results'] if 'error' in each)
         yield error['code'] + '?' * error.get('may_apply', False), error['message'], []
 

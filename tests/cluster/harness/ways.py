@@ -295,7 +295,7 @@ class Http:
         if answer.status in (200, 204):
             return Outcome('ok', *(int(answer.headers.get(f'Shoal-{name}', -1))
                                    for name in ('Owners', 'Fallbacks')))
-        error = answer.json['results'][0]['error'] if answer.status == 207 else answer.json
+        error = answer.json['results'][0]['error'] if answer.status in (207, 424) else answer.json
         return Outcome(error['code'], message=error['message'])
 
 

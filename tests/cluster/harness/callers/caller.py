@@ -14,7 +14,9 @@ import functools
 import importlib
 import json
 import logging
+import os
 import sys
+import time
 import urllib.parse
 from typing import Any
 
@@ -107,12 +109,16 @@ async def call_http(port: str, request: Request) -> str:
         'scan': lambda: (f'GET /v1/scan/{request.bucket}?limit=5&', ''),
     }[request.call]()
     target = (target + urllib.parse.urlencode(request.options)).rstrip('?&')
+    once = ''
+    if request.call == 'register_add':  # A gateway of 0.15 would refuse the value `none`.
+        once = f'Idempotency-Key: {time.time_ns() // 10**6:012x}{os.urandom(10).hex()}\r\n'
     answer = await exchange(port, f'{target} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n'
-                            f'Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n{body}')
+                            f'{once}Content-Type: application/json\r\n'
+                            f'Content-Length: {len(body)}\r\n\r\n{body}')
     status, content = int(answer.split()[1]), answer.partition(b'\r\n\r\n')[2]
     if request.call == 'get' and status in (200, 300, 404):
         return 'ok' if status != 404 and b'new' in content else 'stale'
-    if status == 207:
+    if status in (207, 424):
         return next(each['error']['code'] for each in json.loads(content)['results'] if 'error' in each)
     return 'ok' if status < 300 or (request.call, status) == ('register_get', 404) \
         else json.loads(content)['code']
