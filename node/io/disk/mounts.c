@@ -100,12 +100,17 @@ static bool list_has(const char *list, const char *word)
     return false;
 }
 
+static bool is_ram_disk(const struct mount *mount)
+{
+    return strncmp(mount->source, "/dev/zram", strlen("/dev/zram")) == 0 ||
+           strncmp(mount->source, "/dev/ram", strlen("/dev/ram")) == 0;
+}
+
 /* With some storage drivers and sandboxes, a container's layer has the same type and device as a
  * volume. Only the mount point tells them apart then. */
 static struct check_result judge_lifetime(const struct mount *mount, struct mount_query query)
 {
-    const bool on_ram_disk = strncmp(mount->source, "/dev/zram", strlen("/dev/zram")) == 0 ||
-                             strncmp(mount->source, "/dev/ram", strlen("/dev/ram")) == 0;
+    const bool on_ram_disk = is_ram_disk(mount);
 
     if (strstr(mount->root, "kubernetes.io~empty-dir")) {
         return check_result(CHECK_FAILED,
@@ -133,6 +138,9 @@ static struct check_result judge_lifetime(const struct mount *mount, struct moun
     return CHECK_PASSES;
 }
 
+/* Only the kernel's file systems for local disks are known to pass each sync on. FUSE reports
+ * success if its server lacks fsync, a file server may answer from its cache, and ZFS hides
+ * `sync=disabled` from the mount's options. */
 static struct check_result judge_barriers(const struct mount *mount, struct mount_query query)
 {
     static const char *const unsafe[] = {"nobarrier", "barrier=0", "volatile", "fsync=volatile",
@@ -145,7 +153,11 @@ static struct check_result judge_barriers(const struct mount *mount, struct moun
                                 query.path, unsafe[i]);
         }
     }
-    return CHECK_PASSES;
+    if (list_has("ext2,ext3,ext4,xfs,btrfs,f2fs,bcachefs", mount->type) && !is_ram_disk(mount))
+        return CHECK_PASSES;
+    return check_result(
+        CHECK_UNSEEN, "%.250s lies on %.30s, so the node cannot know whether a sync reaches a disk",
+        query.path, is_ram_disk(mount) ? mount->source : mount->type);
 }
 
 static struct mount_results unseen(const char *path, const char *why)

@@ -29,6 +29,10 @@ static const char table[] =
     "34 21 8:1 /var/tmp/systemd-private-0f-shoald.service-Ab/tmp /var/tmp rw - ext4 /dev/sda1 rw\n"
     "35 21 0:37 /systemd-private-0f-shoald.service-Cd/tmp /tmp rw - tmpfs tmpfs rw\n"
     "36 34 8:5 / /var/tmp/disk rw - ext4 /dev/sde rw\n"
+    "37 21 0:38 / /fuse rw - fuse.sshfs host:/ rw\n"
+    "38 21 0:39 / /nfs rw - nfs4 host:/ rw\n"
+    "39 21 0:40 / /shared rw - virtiofs share rw\n"
+    "40 21 0:41 / /future rw - ext ext4 rw\n"
     "a line of another kind\n";
 
 static struct mount_results judge(const char *path, int64_t id, bool in_image)
@@ -41,7 +45,7 @@ static void test_a_mount_is_judged_alike_by_its_id_and_by_its_path(void **state)
     static const struct {
         const char *path;
         int64_t id;
-        const char *loss, *option; /* NULL: the check passes */
+        const char *loss, *option; /* NULL: the check does not fail */
     } cases[] = {
         {"/var/lib/shoal", 21, NULL, NULL},
         {"/database", 21, NULL, NULL},
@@ -70,9 +74,23 @@ static void test_a_mount_is_judged_alike_by_its_id_and_by_its_path(void **state)
 
         assert_int_equal(results.lasting.outcome, loss ? CHECK_FAILED : CHECK_PASSED);
         assert_non_null(strstr(results.lasting.text, loss ? loss : ""));
-        assert_int_equal(results.barriers.outcome, option ? CHECK_FAILED : CHECK_PASSED);
+        assert_int_equal(results.barriers.outcome == CHECK_FAILED, option != NULL);
         assert_non_null(strstr(results.barriers.text, option ? option : ""));
     }
+}
+
+static void test_syncs_are_known_to_work_only_on_local_disks(void **state)
+{
+    static const char *const local[] = {"/var/lib/shoal", "/data/disk", "/claim", "/pod"};
+    static const char *const others[] = {"/fuse",  "/nfs",  "/shared",  "/named",   "/future",
+                                         "/layer", "/zram", "/dev/shm", "/rootless"};
+
+    (void)state;
+    for (unsigned i = 0; i < ARRAY_SIZE(local); i++)
+        assert_int_equal(judge(local[i], -1, false).barriers.outcome, CHECK_PASSED);
+    for (unsigned i = 0; i < ARRAY_SIZE(others); i++)
+        assert_int_equal(judge(others[i], -1, false).barriers.outcome, CHECK_UNSEEN);
+    assert_non_null(strstr(judge("/nfs", -1, false).barriers.text, "nfs4"));
 }
 
 static void test_the_root_of_the_image_is_a_layer_whatever_its_type(void **state)
@@ -98,6 +116,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_mount_is_judged_alike_by_its_id_and_by_its_path),
+        cmocka_unit_test(test_syncs_are_known_to_work_only_on_local_disks),
         cmocka_unit_test(test_the_root_of_the_image_is_a_layer_whatever_its_type),
         cmocka_unit_test(test_a_mount_that_is_not_listed_does_not_pass),
     };
