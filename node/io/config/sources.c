@@ -296,6 +296,7 @@ static const struct {
     {"bytes_per_s", ACTION_RUN, true},   {"token_file", ACTION_RUN, true},
     {"throwaway", ACTION_RUN, false},    {"port", ACTION_RUN, true},
     {"until_eof", ACTION_RUN, false},    {"http_port", ACTION_RUN, true},
+    {"bucket_prefix", ACTION_RUN, true},
 };
 
 /* One flag of the command line. Its value follows an `=`, or is the next argument. */
@@ -418,10 +419,10 @@ int config_read_arguments(struct config_arguments *ret_arguments, int count, cha
             read.token.per_s[AUTH_REQUESTS] = flag.value;
         } else if (strcmp(flag.key, "bytes_per_s") == 0) {
             read.token.per_s[AUTH_BYTES] = flag.value;
-        } else if (strcmp(flag.key, "bucket") == 0 || strcmp(flag.key, "exact_bucket") == 0) {
+        } else if (strstr(flag.key, "bucket")) { /* also exact_bucket and bucket_prefix */
             if (read.token.bucket_count == AUTH_PREFIXES_MAX)
                 return config_add_error(ret_error, "--bucket: more than %d", AUTH_PREFIXES_MAX);
-            read.token.exact[read.token.bucket_count] = strcmp(flag.key, "bucket") != 0;
+            read.token.exact[read.token.bucket_count] = strcmp(flag.key, "bucket_prefix") != 0;
             read.token.buckets[read.token.bucket_count++] = flag.value;
         } else if (strcmp(flag.key, "throwaway") == 0) {
             read.throwaway.wanted = true;

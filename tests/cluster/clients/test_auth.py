@@ -9,7 +9,7 @@ import msgpack
 import pytest
 
 from harness.cluster import Client, refused, shoal, shoald, wait_until, wait_whole
-from harness.tokens import Tokens, needs, start_with_tokens
+from harness.tokens import Tokens, needs, start_with, start_with_tokens
 
 pytestmark = pytest.mark.quick
 
@@ -227,6 +227,21 @@ def test_a_token_that_cannot_be_is_not_made(cluster):
     assert 'make-token' in shoald('--allow', 'read').stderr
 
 
+def test_only_the_flag_for_prefixes_opens_further_buckets(cluster):
+    tokens = Tokens(cluster)
+    tokens.make('chief', 'admin')
+    for flag in 'bucket', 'exact_bucket', 'bucket_prefix':
+        tokens.make(flag, 'write', **{flag: 'carts'})
+    (node,), _ = start_with(cluster, 'a', tokens)
+    for flag in 'bucket', 'exact_bucket', 'bucket_prefix':
+        with tokens.connect(node, flag) as client:
+            client.call('put', 'carts', flag, 'v')
+            if flag == 'bucket_prefix':
+                client.call('put', 'carts-audit', flag, 'v')
+            else:
+                needs('bucket', client.call, 'put', 'carts-audit', flag, 'v')
+
+
 def other_address():
     """One of this machine's that is not its own alone; None: it has none."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
@@ -257,6 +272,7 @@ def test_the_client_port_is_local_unless_it_is_meant_otherwise(cluster):
     node.settings['listen_client'] = f'0.0.0.0:{port}'
     words = why_not(node)
     assert 'client_auth_file' in words and 'client_open = true' in words, words
+    node.accepted += ',tls'
     for setting, value in (('client_open', 'true'), ('client_auth_file', tokens.path)):
         node.settings[setting] = value
         served = node.log().count('serving ')

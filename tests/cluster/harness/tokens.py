@@ -15,7 +15,7 @@ class Tokens:
         self.files = cluster.directory
 
     def make(self, name, allow, *buckets, **limits):
-        flags = [flag for bucket in buckets for flag in ('--bucket', bucket)]
+        flags = [flag for bucket in buckets for flag in ('--bucket-prefix', bucket)]
         flags += [f'--{limit.replace("_", "-")}={value}' for limit, value in limits.items()]
         made = shoald('--make-token', name, '--allow', allow, *flags)
         assert made.returncode == 0, made.stderr
