@@ -2,7 +2,7 @@
 #
 # The gateway for HTTP and Redis clients, at gateway:7480 and gateway:7479 for containers.
 # To run it, add gateway to COMPOSE_PROFILES in .env.
-# With SHOAL_TLS=required it serves TLS too.
+# With SHOAL_TLS=required it serves TLS too. Plain text is accepted because the ports stay on this machine.
 services:
   gateway:
     extends: {file: container.yaml, service: tool}
@@ -19,7 +19,7 @@ services:
       - -c
       - >-
         [ "$$SHOAL_TLS" != required ] || set -- --serve-certificate-file /etc/shoal/node.pem;
-        exec shoal gateway --insecure --hosts gateway --http 0.0.0.0:7480
+        exec shoal gateway --insecure --accept tls --hosts gateway --http 0.0.0.0:7480
         --redis 0.0.0.0:7479 "$$@"
     ports:
       - "127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_HTTP:-7480}:7480"

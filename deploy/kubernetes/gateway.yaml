@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Two gateways at shoal-gateway.shoal.svc. To run them, enable this file in
-# kustomization.yaml. They get no Secret, because each client sends its own token.
+# kustomization.yaml. They get no token, because each client sends its own.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -25,7 +25,8 @@ spec:
       containers:
         - name: gateway
           image: shoal
-          command: [shoal, gateway, --http, "[$(POD_IP)]:7480", --redis, "[$(POD_IP)]:7479"]
+          # --accept tls: without TLS, TOKENS AND DATA TRAVEL IN PLAIN TEXT. README.md, "TLS", sets it up.
+          command: [shoal, gateway, --accept, tls, --http, "[$(POD_IP)]:7480", --redis, "[$(POD_IP)]:7479"]
           env:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}

@@ -13,7 +13,8 @@ struct gateway_settings {
     bool redis_non_atomic;    /* a transaction over several keys is accepted, and split by key */
     const char *hosts;        /* further names that HTTP clients may use, with commas between */
     const char *certificate_file, *key_file, *client_ca_file;
-    bool insecure; /* listen beyond loopback although the nodes ask for no tokens */
+    bool insecure;           /* listen beyond loopback although the nodes ask for no tokens */
+    bool accepts_plain_text; /* take tokens beyond loopback although there is no certificate */
     uint64_t connections_max;
     uint32_t timeout_ms; /* for a request that names none; 0: libshoal's default */
     uint64_t memory_mib; /* the budget; 0: the default */

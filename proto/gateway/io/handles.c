@@ -169,6 +169,13 @@ static void take_probe(struct server *server, struct shoal *shoal)
         (void)snprintf(server->probe.failure, sizeof(server->probe.failure), "warning: %s: %s",
                        reply.code, reply.message);
         shoal_reply_fini(&reply);
+        /* This does not wait for the round's end, which a silent node would delay. */
+        if (server->exposes_tokens && server->probe.guarded > 0 && !server->failed) {
+            server->failed = true;
+            server_log("a node asks for tokens, and the gateway listens beyond loopback without "
+                       "TLS, " SERVER_PLAIN_TEXT);
+            server_stop(server);
+        }
         if (--server->probe.waiting == 0)
             end_round(server);
     }

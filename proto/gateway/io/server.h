@@ -28,6 +28,10 @@ struct handle {
     bool readable;
 };
 
+#define SERVER_PLAIN_TEXT                                                                          \
+    "so the clients' tokens would travel in plain text. Give it --serve-certificate-file, "        \
+    "listen on 127.0.0.1, or, if you trust the network, add --accept tls"
+
 struct server {
     struct gateway gateway;
     struct gateway_settings settings;
@@ -42,6 +46,8 @@ struct server {
     ev_timer wake, sweep;
     ev_signal signals[3];
 
+    /* It listens beyond loopback without TLS, and the operator has not accepted that for tokens. */
+    bool exposes_tokens;
     size_t memory_peak; /* the most memory in use since the heap was last trimmed */
 
     LIST_HEAD(, handle) handles;

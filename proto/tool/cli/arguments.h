@@ -111,7 +111,7 @@ struct arguments {
     uint64_t batch; /* How many requests `bench` submits together, or 0 for no batches. */
     const char *bucket, *mode, *pace;
     uint64_t copies;          /* for `region add`; 0 if not given */
-    const char *accepted[64]; /* for `doctor`: the names of checks */
+    const char *accepted[64]; /* for `doctor` and `gateway`: the names of checks */
     unsigned accepted_count;
     bool runs, wait, watch, plan, force, lost;
 };

@@ -434,7 +434,7 @@ COMMAND(HOLD, tool_change, WAITS, "hold", "TIME", 1, 1, "seconds",
     "TIME is at most seven days: 90s, 30m, 2h, 1d, or seconds. 0 ends the hold.\n"
     "The command returns when all members have agreed. Clients' requests go on.\n")
 COMMAND(GATEWAY, tool_gateway, ROUTES | NO_JSON, "gateway", "", 0, 0,
-    "http redis redis-bucket redis-non-atomic redis-no-scripts hosts insecure "
+    "http redis redis-bucket redis-non-atomic redis-no-scripts hosts insecure accept "
     "max-connections max-memory-mib "
     "serve-certificate-file serve-key-file serve-client-ca-file", "serves HTTP and Redis clients",
     "gateway --http 127.0.0.1:7480 --redis 127.0.0.1:6379",

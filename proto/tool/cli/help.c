@@ -289,6 +289,7 @@ static const struct {
     {"context", "del", "from a get: delete only the values that it has read"},
     {"depth", "load", "requests under way on each connection (256)"},
     {"file", "get-many", "take the keys from a file, one on each line"},
+    {"accept", "gateway", "with `tls`: take tokens beyond loopback in plain text"},
     {"force", "backup", "accept that the cluster has far fewer keys than before"},
     {"force", "restore import", "also store keys that exceed limits or lose their groups"},
     {"json", "load", "print the counts as JSON; to store rows as JSON, use --as-json"},

@@ -26,6 +26,10 @@ static const char *fault_of(const struct arguments *arguments)
     if (settings->redis_bucket &&
         (!*settings->redis_bucket || strlen(settings->redis_bucket) > SHOAL_BUCKET_SIZE_MAX))
         return "--redis-bucket takes a name of 1 to 255 bytes";
+    for (unsigned i = 0; i < arguments->accepted_count; i++) {
+        if (strcmp(arguments->accepted[i], "tls") != 0)
+            return "the gateway's --accept takes only the word tls";
+    }
     return NULL;
 }
 
@@ -53,6 +57,7 @@ enum exit_code tool_gateway(struct tool *tool)
         return tool_complain("%s", fault);
     if (!settings.http && !settings.redis)
         settings.http = HTTP_DEFAULT;
+    settings.accepts_plain_text = tool->arguments.accepted_count > 0;
     settings.timeout_ms = tool->arguments.options.timeout_ms;
     if (!settings.redis_bucket)
         settings.redis_bucket = "redis";

@@ -36,7 +36,7 @@ def test_each_request_has_only_the_rights_of_its_own_token(cluster):
     node.token = tokens.tokens['ops']
     wait_until('it serves', node.start().serves)
     away = cluster.add('away')
-    gateway = Gateway(cluster, [node, away], host='0.0.0.0')
+    gateway = Gateway(cluster, [node, away], '--accept', 'tls', host='0.0.0.0')
     gateway.variables['SHOAL_TOKEN_FILE'] = str(tokens.file('ops'))
     http = gateway.start().http()
 
@@ -77,7 +77,7 @@ def test_each_request_has_only_the_rights_of_its_own_token(cluster):
 
 def test_beyond_loopback_it_needs_tokens_or_a_flag(cluster):
     node, = cluster.add_group('a')
-    gateway = Gateway(cluster, [node], host='0.0.0.0').start(ready=False)
+    gateway = Gateway(cluster, [node], '--accept', 'tls', host='0.0.0.0').start(ready=False)
     wait_until('it listens', lambda: gateway.http()(200, 'GET', '/healthz'))
     gateway.http()(503, 'GET', '/readyz')
     assert gateway.http('any.token')(503, 'PUT', KEY, 'x').json['code'] == 'not_ready'
