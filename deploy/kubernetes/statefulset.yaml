@@ -55,8 +55,9 @@ spec:
             - {name: SHOAL_LISTEN_NODE, value: "[$(POD_IP)]:7501"}
             # Clients learn this from the layout. A name outlasts restarts.
             - {name: SHOAL_ADVERTISE_CLIENT, value: "$(SHOAL_NAME).shoal-nodes.$(POD_NAMESPACE).svc:7401"}
-            # `shoal doctor` would ask to remove `expect`, which a new installation needs.
-            - {name: SHOAL_ACCEPT, value: seeds}
+            # seeds: `shoal doctor` would ask to remove `expect`, which a new installation needs.
+            # tls: without TLS, TOKENS AND DATA TRAVEL IN PLAIN TEXT. README.md, "TLS", sets it up.
+            - {name: SHOAL_ACCEPT, value: "seeds,tls"}
             # For the tool, in `kubectl exec -i`. No pod holds a token.
             - {name: SHOAL_TOKEN_FILE, value: /dev/stdin}
           ports:

@@ -28,8 +28,7 @@ static const struct {
                  "manual/operate/production.md"},
     {"tokens", "With the larger Compose file, put SHOAL_CLIENT_AUTH_FILE=/etc/shoal/clients into "
                ".env, as manual/operate/security.md says"},
-    {"tls", "With the larger Compose file, put SHOAL_TLS=required into .env. If you trust the "
-            "network, add tls to SHOAL_ACCEPT there"},
+    {"tls", "With the larger Compose file, put SHOAL_TLS=required into .env"},
     {"backup", "With the larger Compose file, add backup to COMPOSE_PROFILES in .env, and run "
                "`docker compose up -d backup`"},
 };

@@ -520,6 +520,44 @@ int access_file_read(const char *path, size_t size_max, struct buffer *buffer,
     return read_checking_mode(AT_FDCWD, path, size_max, false, buffer, ret_error);
 }
 
+/* `cp -a` and `scp -r` put a copy inside a directory that exists already. After `scp -r` as root,
+ * the node cannot look into that copy. */
+static int check_no_nested_identity(const struct data_dir *data, char *ret_error)
+{
+    CLEANUP(buffer_fini) struct buffer names = {0};
+    const int r = directory_list(data->directory, &names);
+    char path[NAME_MAX + sizeof("/identity")];
+    struct stat status;
+    size_t at = 0;
+
+    if (r < 0)
+        return node_refuse(ret_error, "%s cannot be listed: %s", data->path, strerror(-r));
+    for (const char *name; (name = directory_next(&names, &at));) {
+        const bool is_of_system = name[0] == '.' || strcmp(name, "lost+found") == 0;
+        int error;
+
+        (void)snprintf(path, sizeof(path), "%s/identity", name);
+        error = fstatat(data->directory, path, &status, 0) < 0 ? errno : 0;
+        if (error == 0 && S_ISREG(status.st_mode)) {
+            return node_refuse(ret_error,
+                               "data_dir %.150s has no identity, but its folder %.100s has one, so "
+                               "a node's data seems to lie one level too deep: move that folder's "
+                               "contents up, or, to start a new and empty node, move the folder "
+                               "out of data_dir",
+                               data->path, name);
+        }
+        if (error == EACCES && !is_of_system) {
+            return node_refuse(ret_error,
+                               "data_dir %.150s has no identity, and shoald may not look into its "
+                               "folder %.100s, which could be a node's data one level too deep: "
+                               "give that folder to the user %u with `chown -R`, or move it out of "
+                               "data_dir",
+                               data->path, name, geteuid());
+        }
+    }
+    return 0;
+}
+
 static int make_identity(struct data_dir *data, const char *name, struct identity *ret_identity,
                          char *ret_error)
 {
@@ -533,6 +571,9 @@ static int make_identity(struct data_dir *data, const char *name, struct identit
                            "restore the file, or move the store away to join as a new node",
                            data->path, data->path);
     }
+    r = check_no_nested_identity(data, ret_error);
+    if (r != 0)
+        return r;
     do
         random_fill(secret, sizeof(secret));
     while (identity_init(ret_identity, name, secret) != 0);
@@ -590,6 +631,11 @@ static int protect_identity(const struct data_dir *data, char *ret_error)
     return 0;
 }
 
+bool data_dir_has_identity(const struct data_dir *data)
+{
+    return faccessat(data->directory, "identity", F_OK, 0) == 0 || errno != ENOENT;
+}
+
 int data_dir_identity(struct data_dir *data, const char *name, struct identity *ret_identity,
                       char ret_error[static NODE_ERROR_SIZE])
 {
@@ -597,7 +643,7 @@ int data_dir_identity(struct data_dir *data, const char *name, struct identity *
     char inner[NODE_ERROR_SIZE];
     int r;
 
-    if (faccessat(data->directory, "identity", F_OK, 0) < 0 && errno == ENOENT)
+    if (!data_dir_has_identity(data))
         return make_identity(data, name, ret_identity, ret_error);
     r = protect_identity(data, ret_error);
     if (r != 0)
@@ -637,7 +683,7 @@ int data_dir_inspect(struct data_dir *data, const char *path, const char *name,
     if (r == 0)
         return decode_identity(data, buffer_bytes(&text), name, ret_identity, ret_error);
     return r == -ENOENT
-               ? 0
+               ? check_no_nested_identity(data, ret_error)
                : node_refuse(ret_error, "%s/identity cannot be read: %s", path, strerror(-r));
 }
 

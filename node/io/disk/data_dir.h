@@ -45,8 +45,10 @@ MUST_CHECK int data_dir_open_fresh(const struct data_dir *data, const char *name
                                    struct data_dir *ret_data,
                                    char ret_error[static NODE_ERROR_SIZE]);
 
-/* Reads the node's identity. If the directory has neither an identity nor a store, it creates an
- * identity with this name. */
+/* Returns false only if the file `identity` is known to be missing. */
+bool data_dir_has_identity(const struct data_dir *data);
+/* Reads the node's identity. If the directory has neither an identity nor a store, and none of its
+ * folders has an identity, it creates one with this name. */
 MUST_CHECK int data_dir_identity(struct data_dir *data, const char *name,
                                  struct identity *ret_identity,
                                  char ret_error[static NODE_ERROR_SIZE]);

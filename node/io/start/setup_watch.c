@@ -231,12 +231,9 @@ static void on_again(struct ev_loop *loop, ev_timer *timer, int events)
     tell_changes(watch);
 }
 
-static uint64_t accepted_checks(const struct config_list *names)
+static void warn_of_unknown_checks(const struct config_list *names)
 {
-    uint64_t accepted = 0;
-
     for (unsigned i = 0; i < names->count; i++) {
-        accepted |= checks_bit(names->at[i]);
         if (!checks_bit(names->at[i])) { /* It may be that of a later release. */
             log_write(LOG_WARNING,
                       "settings-ignored reason=\"accept = %s has no effect: `shoal doctor` has no "
@@ -244,7 +241,6 @@ static uint64_t accepted_checks(const struct config_list *names)
                       effects_quote(names->at[i]).text);
         }
     }
-    return accepted;
 }
 
 /* With an internal port, the other one is meant for this machine, as under Compose. */
@@ -270,11 +266,9 @@ static void take_settings(struct setup_watch *watch)
     const struct node_config *given = &setup->config->node;
     struct setup_facts *facts = &watch->facts;
 
-    facts->under_compose = getenv("SHOAL_UNDER_COMPOSE") != NULL; /* from shoal-start-node */
-    /* The Compose files need `expect` for every first start. They cannot accept `seeds` with
-     * SHOAL_ACCEPT, because that would override the names in the user's file. */
-    facts->accepted =
-        accepted_checks(&given->accept) | (facts->under_compose ? checks_bit("seeds") : 0);
+    warn_of_unknown_checks(&given->accept);
+    facts->under_compose = setup_is_under_compose();
+    facts->accepted = setup_accepted(setup, given);
     facts->settings = judge_settings(watch);
     facts->seed_addresses = judge_seeds(watch->threads);
     facts->absolute_paths = setup->settings->start_files.absolute;

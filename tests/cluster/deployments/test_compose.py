@@ -562,7 +562,7 @@ def test_a_node_serves_in_a_container_of_128_mib(composed):
     node.client_port = free_port()
     container = run('docker', 'run', '-d', '--memory=128m', '--memory-swap=128m', '-p',
                     f'127.0.0.1:{node.client_port}:7401', IMAGE, 'shoald', '--insecure', '--name=node1',
-                    '--listen-node=127.0.0.1:7501', '--listen-client=0.0.0.0:7401',
+                    '--listen-node=127.0.0.1:7501', '--listen-client=0.0.0.0:7401', '--accept=lasting_store',
                     '--client-open').stdout.split()[-1]
     node.log = lambda: run('docker', 'logs', container).stdout
     try:

@@ -136,7 +136,7 @@ class TestTheSixNodes:
 def test_an_application_starts_if_the_nodes_refuse_the_service_that_waits(composed, refusal):
     said = run('docker', 'run', '--rm', '--network=none', '-e', 'SHOAL_NODES=127.0.0.1:7401', IMAGE, 'sh',
                '-ec', f'''shoal-secrets /tmp init && shoal-secrets /tmp tls >/dev/null
-        shoald --insecure --name node1 {refusal} >/dev/null 2>&1 &
+        shoald --insecure --accept lasting_store --name node1 {refusal} >/dev/null 2>&1 &
         shoal-wait-ready''').stdout
     assert 'the nodes run, but this service cannot ask them' in said, said
 
@@ -287,7 +287,7 @@ def test_doctor_is_brief_and_its_remedy_for_a_trial_works(composed, tmp_path, fi
     with own_project(tmp_path, 'shop') as reader:
         reader.interactive = False
         start_own_cluster(reader, file, 'SHOAL_ACCEPT=barriers')  # The tests' own engine ignores syncs.
-        failed = {'machines', 'tokens', 'tls', 'backup'}
+        failed = {'machines', 'tokens', 'backup'}
         assert 'add machines to SHOAL_ACCEPT in .env' in report(failed)
         reader.must('docker compose stop node2')
         assert report(failed | {'status'}).count('could not be asked') == 1

@@ -54,25 +54,29 @@ def advised(name):
 @pytest.mark.parametrize('flags, words', [
     ([], "container's own layer"), (['-v', '/elsewhere'], "container's own layer"),
     (['--tmpfs', '/var/lib/shoal:uid=7400'], 'tmpfs')])
-def test_a_store_without_a_volume_gets_advice(flags, words):
-    with container(*flags) as name:
-        assert words in wait_result(name, 'lasting_store', 'failed')['text']
+def test_a_new_node_without_a_volume_starts_only_if_that_is_accepted(flags, words):
+    done = run('docker', 'run', '--rm', '--network', 'none', *flags, IMAGE, 'shoald', '--insecure',
+               check=False, timeout=60)
+    assert done.returncode == 1 and words in done.stdout and 'accept = lasting_store' in done.stdout, done
+    with container('-e', 'SHOAL_ACCEPT=lasting_store', *flags) as name:
+        assert words in wait_result(name, 'lasting_store', 'accepted')['text']
         wait_result(name, 'store_in_place', 'passed')
-        assert advised(name) == {'lasting_store'}
+        assert not advised(name)
 
 
-def test_a_throwaway_cluster_gets_none():
+def test_a_throwaway_cluster_needs_no_volume():
     with container(command=['--throwaway']) as name:
         wait_result(name, 'lasting_store', 'accepted')
         assert not advised(name)
 
 
-@pytest.mark.parametrize('flags, lasts', [([], 'failed'), (['-v', '/var/lib/shoal'], 'passed')])
+@pytest.mark.parametrize('flags, lasts', [(['-e', 'SHOAL_ACCEPT=lasting_store'], 'accepted'),
+                                          (['-v', '/var/lib/shoal'], 'passed')])
 def test_only_deleted_files_are_an_alarm(flags, lasts):
     with container(*flags) as name:
         wait_until('it serves', lambda: ask(name, 'status').get('state') == 'serving')
         wait_result(name, 'lasting_store', lasts)
-        assert ('lasting_store' in advised(name)) == (lasts == 'failed')
+        assert not advised(name)
         run('docker', 'restart', name)
         wait_result(name, 'store_in_place', 'passed')
         wait_until('it serves', lambda: ask(name, 'status').get('state') == 'serving')

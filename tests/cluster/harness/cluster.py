@@ -299,6 +299,7 @@ def environment():
     clean = {name: value for name, value in os.environ.items() if not name.startswith('SHOAL')}
     clean['ASAN_OPTIONS'] = 'quarantine_size_mb=1:malloc_context_size=4:' + \
         clean.get('ASAN_OPTIONS', '')
+    clean['SHOAL_ACCEPT'] = 'lasting_store'  # /tmp may be in memory, and some tests mount a tmpfs
     clean['UBSAN_OPTIONS'] = 'halt_on_error=1:print_stacktrace=1'
     return clean
 
@@ -345,7 +346,7 @@ class Node:
         self.client = None
         self.fate = None  # what it may end with, once it was asked to
         self.variables = {}
-        self.accepted = 'lasting_store'  # /tmp may be in memory, and some tests mount a tmpfs
+        self.accepted = environment()['SHOAL_ACCEPT']
         self.directory.mkdir(parents=True, exist_ok=True)
 
     @property

@@ -152,7 +152,8 @@ class Engine:
 
     def _bring(self):
         assert os.geteuid() == 0, 'TESTS_ENGINE=install starts dockerd, which only root can'
-        self.directory = pathlib.Path(tempfile.mkdtemp(prefix='shoal-engine-'))
+        # /tmp may be in memory, where a new node does not start.
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix='shoal-engine-', dir='/var/tmp'))
         self._keep()
         # Debian's client, for other ones may refuse to talk to Debian's engine.
         os.environ['PATH'] = '/usr/sbin:/usr/bin:/sbin:/bin'

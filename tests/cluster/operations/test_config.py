@@ -219,9 +219,9 @@ def test_an_empty_variable_changes_no_setting(cluster):
     clients.touch(0o600)
     clients.write_text(f'app read {"1" * 64}\n')
     node = cluster.add_group('a', client_auth_file=clients, listen_admin='127.0.0.1:7699')[0]
-    found, _ = printed('--config', node.write_config())
+    found, _ = printed('--config', node.write_config(), variables={'SHOAL_ACCEPT': ''})
     for empty in '', ' ', '""':
-        variables = {f'SHOAL_{key.upper()}': empty for key in found}
+        variables = {f'SHOAL_{key.upper()}': empty for key in [*found, 'accept']}
         assert printed('--config', node.write_config(), variables=variables)[0] == found
     printed(*BASE, variables={'SHOAL_CONFIG': ''})
     for value, flags in ('off', ['--config', node.write_config()]), ('', BASE):

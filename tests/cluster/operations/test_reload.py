@@ -31,7 +31,7 @@ LIVE = {'epoch_ms': 500, 'admin_host': ['a.example.net', 'b.example.net'], 'admi
 def test_every_live_setting_applies_and_can_be_taken_back(cluster):
     marked = re.findall(r'(?m)^\* --([a-z-]+)', shoald('--help').stdout)
     assert {flag.replace('-', '_') for flag in marked} == set(LIVE)
-    node, = with_admin(cluster, 'a', loops=2)
+    node, = with_admin(cluster, 'a', loops=2, accept='lasting_store')
     node.accepted = ''  # The variable would override the file.
     wait_until('it serves', node.start().serves)
     before = node.status()

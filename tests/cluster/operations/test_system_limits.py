@@ -96,6 +96,7 @@ def test_a_users_limit_of_processes_is_named(flags):
     if os.geteuid() != 0:
         raise Skipped('only root can run a node as another user')
     if 'throwaway' not in flags:
+        flags += ' --accept lasting_store'
         flags += f' --listen-node 127.0.0.1:{free_port()} --listen-client 127.0.0.1:{free_port()}'
     with tempfile.TemporaryDirectory(prefix='shoal-user-') as directory:
         os.chown(directory, NOBODY, NOBODY)

@@ -24,6 +24,7 @@ from harness.python_client import shoal
 from harness.raw_transactions import item, value_at, wait_transactions
 from harness.regions import found, lag_ms
 from harness.reloading import differing, reload
+from harness.tokens import Tokens
 
 pytestmark = pytest.mark.upgrade
 
@@ -605,3 +606,21 @@ def test_followers_of_both_releases_copy_a_bucket_while_the_nodes_are_upgraded(c
     take(None)
     for _, copy, _ in followers:
         assert {key: values for key, values in copy.items() if values} == stored
+
+
+def test_the_last_release_takes_the_line_without_which_tokens_in_plain_text_stop_this_one(cluster):
+    tokens = Tokens(cluster)
+    tokens.make('chief', 'admin')
+    node, = cluster.add_group('a', client_auth_file=tokens.path, accept='lasting_store')
+    node.settings['listen_client'] = f'0.0.0.0:{node.client_port}'
+    node.accepted, node.token = '', tokens.tokens['chief']
+    switch(node, old_shoald())
+    wait_until('it serves', node.serves)
+    node.call('put', 'b', 'k', 'v')
+    switch(node, SHOALD)
+    assert node.wait_ended() == 1 and 'set accept = tls' in node.log()
+    node.settings['accept'] = ['lasting_store', 'tls']
+    for program in old_shoald(), SHOALD:
+        switch(node, program)
+        wait_until('it serves', node.serves)
+        assert node.call('get', 'b', 'k')['values'] == [b'v'] and 'has no effect' not in node.log()
