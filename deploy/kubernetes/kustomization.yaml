@@ -33,3 +33,6 @@ resources:
   # - gateway.yaml
   # - network-policy.yaml
   # - pod-monitor.yaml
+
+# Without this line, tokens and data travel between clients and pods in plain text: README.md, "TLS".
+# components: [tls]

@@ -16,11 +16,6 @@ spec:
       # A pod keeps its name, but not its address.
       relabelings:
         - {action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}
-      # With TLS:
-      # scheme: https
-      # tlsConfig:
-      #   serverName: shoal.shoal.svc
-      #   ca: {secret: {name: shoal-tls, key: ca.crt}}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

@@ -14,6 +14,7 @@ import re
 import shlex
 import shutil
 import signal
+import ssl
 import subprocess
 import tempfile
 import threading
@@ -21,7 +22,7 @@ import time
 
 import pytest
 
-from harness.cluster import SHOALD, Client, Node, refused, wait_delivered, wait_until, wait_whole
+from harness.cluster import ANSWER_S, SHOALD, Client, Node, refused, wait_delivered, wait_until, wait_whole
 from harness.control_plane import ApiError, ControlPlane, find_programs
 from harness.engine import ROOT, Missing, engine_or_skip, run, skipped_if_missing
 from harness.pods import NETWORK, Runner
@@ -45,6 +46,7 @@ exec {kubectl} --warnings-as-errors "$@"
 
 class Member(Node):
     """The node in the pods of one name, at the port that is published for them."""
+    authority = None  # a context for TLS
 
     def __init__(self, runner, name):  # pylint: disable=super-init-not-called
         self.name = name
@@ -52,6 +54,16 @@ class Member(Node):
 
     def running(self):
         return True
+
+    def connect_without_token(self, timeout=ANSWER_S):
+        client = Client(self.client_port, timeout)
+        client.socket = self.authority.wrap_socket(client.socket, server_hostname='shoal.shoal.svc')
+        return client
+
+    def connect(self, timeout=ANSWER_S):
+        client = self.connect_without_token(timeout)
+        client.call('hello', {'token': self.token})
+        return client
 
     def call(self, method, *params):
         """A connection of its own, because pods restart and several threads ask."""
@@ -73,7 +85,9 @@ class Site:
     def __init__(self, plane, runner, directory):
         self.plane, self.runner = plane, runner
         self.folder = shutil.copytree(FOLDER, directory / 'kubernetes',
-                                      ignore=shutil.ignore_patterns('cluster.key', 'clients', '*.token'))
+                                      ignore=shutil.ignore_patterns('*.key', '*.crt', 'clients', '*.token'))
+        pods = self.folder / 'statefulset.yaml'  # Their volumes lie in /tmp, which may be in memory.
+        pods.write_text(pods.read_text().replace('"seeds,tls"', '"seeds,tls,lasting_store"'))
         self.programs = directory / 'bin'
         self.programs.mkdir()
         (self.programs / 'shoald').symlink_to(os.path.abspath(SHOALD))
@@ -200,6 +214,7 @@ def test_three_pods_form_one_cluster(site):
     site.add_setting(SLOW_REPAIR)
     site.follow('Installing')
     Member.token = (site.folder / 'app.token').read_text().split()[-1]
+    Member.authority = ssl.create_default_context(cafile=site.folder / 'ca.crt')
     for member in site.wait_whole():
         assert member.status()['memory_max'] == 768 << 20
     site.shell('kubectl apply -k . --validate=strict --dry-run=server')
@@ -213,9 +228,11 @@ def test_the_pods_are_in_three_zones_and_know_them(site):
     assert site.zones() == dict(zip(FIRST, 'abc')), site.zones()
 
 
-def test_clients_need_a_token_and_learn_names_that_resolve(site):
+def test_clients_need_tls_and_a_token_and_learn_names_that_resolve(site):
     member = site.members()[0]
     with Client(member.client_port) as client:
+        refused('refused', 'TLS', client.call, 'ping')
+    with member.connect_without_token() as client:
         refused('unauthorized', 'token', client.call, 'ping')
     addresses = sorted(owner['address'] for owner in member.call('locate', 'bucket', 'key')['owners'])
     assert addresses == [f'{name}.shoal-nodes.shoal.svc:7401' for name in FIRST], addresses

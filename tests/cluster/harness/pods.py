@@ -137,7 +137,8 @@ class Pod(threading.Thread):
         group = self.spec['securityContext']['fsGroup']
         if source := volume.get('secret'):
             data = get('GET', f'{api}/secrets/{source["secretName"]}')['data']
-            files = {item['path']: base64.b64decode(data[item['key']]) for item in source['items']}
+            items = source.get('items') or [{'key': key, 'path': key} for key in data]
+            files = {item['path']: base64.b64decode(data[item['key']]) for item in items}
         elif source := volume.get('configMap'):
             data = get('GET', f'{api}/configmaps/{source["name"]}')['data']
             files = {name: text.encode() for name, text in data.items()}

@@ -10,6 +10,7 @@ import shutil
 import subprocess
 
 import pytest
+import yaml
 
 from harness.admin import ask, start_with_admin
 from harness.cluster import SHOAL, SLOW_S, not_installed, shoald, wait_until
@@ -74,6 +75,43 @@ def check_optional_parts(plane, directory):
             for item in volume['secret']['items']] == ['cluster.key', 'clients']
 
 
+def check_tls_reaches_every_part(plane, directory):
+    """Without the component, the programs that listen must accept plain text."""
+    def render(text):
+        (folder / 'kustomization.yaml').write_text(text)
+        parts = list(yaml.safe_load_all(kubectl(plane, 'kustomize', folder)))
+        templates = {part['metadata']['name']: part['spec'].get('jobTemplate', part)['spec']['template']
+                     for part in parts if part['kind'] in ('StatefulSet', 'Deployment', 'CronJob')}
+        return parts, {name: template['spec'] for name, template in templates.items()}
+
+    def variables(pod):
+        return {each['name']: each.get('value') for each in pod['containers'][0]['env']}
+
+    folder = shutil.copytree(FOLDER, directory / 'with-tls')
+    plain = (folder / 'kustomization.yaml').read_text().replace('  # - ', '  - ')
+    pods = render(plain)[1]
+    assert 'tls' in variables(pods['shoal'])['SHOAL_ACCEPT'].split(',')
+    assert '--accept tls' in ' '.join(pods['shoal-gateway']['containers'][0]['command'])
+
+    with_tls = plain.replace('# components:', 'components:')
+    parts, pods = render(with_tls)
+    assert variables(pods['shoal'])['SHOAL_TLS'] == 'required' and len(pods) == 4
+    for name, pod in pods.items():
+        container, = pod['containers']
+        secret, = [volume['secret'] for volume in pod['volumes'] if volume['name'] == 'tls']
+        assert {'name': 'tls', 'mountPath': '/etc/shoal/tls', 'readOnly': True} in container['volumeMounts']
+        assert '/etc/shoal/tls/ca.crt' in str(container)
+        if name in ('shoal', 'shoal-gateway'):
+            assert '/etc/shoal/tls/tls.key' in str(container) and secret['defaultMode'] == 0o440
+        else:
+            assert variables(pod)['SHOAL_NODES'].startswith('shoals://')
+            assert [item['key'] for item in secret['items']] == ['ca.crt']
+    assert [part['spec']['podMetricsEndpoints'][0]['scheme'] for part in parts
+            if part['kind'] == 'PodMonitor'] == ['https'] * 2
+    render(with_tls.replace('  - pod-monitor.yaml', ''))
+    kubectl(plane, 'apply', '-k', folder, '--validate=strict', '--dry-run=server')
+
+
 def test_an_update_takes_no_pod_down_while_another_is_away(cluster):
     def pods():
         return {pod['metadata']['name']: pod['metadata']['uid'] for pod in plane.items(PODS)}
@@ -100,6 +138,7 @@ def test_an_update_takes_no_pod_down_while_another_is_away(cluster):
         wait_until(f'{name} is replaced', lambda: pods().get(name, old[name]) != old[name])
 
     with control_plane(cluster) as plane:
+        check_tls_reaches_every_part(plane, cluster.directory)
         kubectl(plane, 'apply', '-k', FOLDER, '--validate=strict')
         wait_until('there are three pods', lambda: sorted(pods()) == NAMES, START_S)
         check_optional_parts(plane, cluster.directory)
