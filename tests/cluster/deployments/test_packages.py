@@ -116,9 +116,9 @@ def test_the_manual_finds_the_pages_and_examples_that_it_links_to(root):
 def test_three_nodes_form_a_cluster(shell, root):
     """The first runs as the package's service, the others as copies of it."""
     sample = textwrap.dedent(snippet('deploy/manual/operate/production.md', 'ini', '## Three machines'))
-    sample = sample.replace('client_auth_file', '#').replace('10.0.0.', '127.0.0.')
+    sample = re.sub(r'client_auth_file|tls_', '#', sample).replace('10.0.0.', '127.0.0.')
     unit = (root / 'lib/systemd/system/shoald.service').read_text()
-    (root / 'etc/shoal/shoald.conf').write_text(sample)
+    (root / 'etc/shoal/shoald.conf').write_text(f'{sample}accept = lasting_store\n')  # build/ may be a layer
     for n in 2, 3:
         (root / f'etc/systemd/system/shoald{n}.service').write_text(
             f'{unit}[Service]\nStateDirectory=\nStateDirectory=shoal{n}\n'

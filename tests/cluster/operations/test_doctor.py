@@ -81,8 +81,7 @@ def give_own_boot_id(node):
 
 def add_as_on_the_page(site, number, secrets, disk):
     """The page's addresses end in 1 to 3, and those of the site in 11 to 13."""
-    text = textwrap.dedent(snippet(PRODUCTION, 'ini')) + '\n'.join(
-        re.findall(r'^ +(tls_\w+ = .*)', read(PRODUCTION), re.M))
+    text = textwrap.dedent(snippet(PRODUCTION, 'ini'))
     settings = {}
     for key, value in re.findall(r'^(\w+) = (\S+)', text, re.M):
         if key not in ('seed', 'expect'):
@@ -101,7 +100,7 @@ def test_a_cluster_that_follows_the_manual_passes_every_check_that_can_be_seen(c
     here = cluster.directory
     with real_disk() as disk, named_hosts(cluster) as site:
         commands = '\n'.join(re.findall(r'^ +(shoald --make-.*)', read(PRODUCTION), re.M))
-        commands += '\n' + textwrap.dedent(snippet(PRODUCTION, 'sh', '## Switch TLS on'))
+        commands += '\n' + textwrap.dedent(snippet(PRODUCTION, 'sh', '## Three machines'))
         subprocess.run(['sh', '-ec', commands.replace('10.0.0.', site.address('default', 1))], cwd=here,
                        check=True, umask=0o077,
                        env={'PATH': f'{pathlib.Path(SHOALD).parent}:{os.environ["PATH"]}'})
@@ -189,14 +188,14 @@ def test_the_report_is_short_and_names_an_absent_member_once(cluster):
     assert said.count('could not be asked') == 1 and said.startswith('Nothing was checked at f. '), said
 
 
-def test_under_compose_seeds_is_accepted_and_the_remedies_name_its_variables(cluster):
-    nodes = cluster.add_group('ab', accept='tls', **SMALL)
+def test_under_compose_seeds_and_tls_are_accepted_too_and_the_remedies_name_its_variables(cluster):
+    nodes = cluster.add_group('ab', accept=['tokens', 'lasting_store'], **SMALL)
     for node in nodes:
         node.accepted, node.variables = '', {'SHOAL_UNDER_COMPOSE': '1'}
     wait_whole(start_all(nodes))
     checks = doctor('--node', nodes[0].address)[1]
-    results = [checks[name]['result'] for name in ('seeds', 'tls', 'settings', 'certificate')]
-    assert results == ['accepted', 'accepted', 'passed', 'passed']
+    results = [checks[name]['result'] for name in ('seeds', 'tls', 'tokens', 'settings', 'certificate')]
+    assert results == ['accepted', 'accepted', 'accepted', 'passed', 'passed']
     files = read('deploy/compose-small.yaml') + read('deploy/manual/operate/compose-cluster.md')
     for name in 'machines', 'tokens', 'tls', 'backup':
         variables = re.findall(r'\b[A-Z]+_[A-Z_]+(?:=[\w/]+)?', checks[name]['remedy'])
@@ -267,12 +266,14 @@ def test_a_store_that_does_not_last_gets_advice_until_that_is_accepted(cluster):
         for node in nodes:
             node.accepted = ''
             node.settings['data_dir'] = disk / node.name
+        b.settings['accept'] = 'lasting_store'  # only for its first start
         for path in disk / 'b', memory / 'b':
             path.mkdir()
         (disk / 'b/store').symlink_to(memory / 'b')
         (memory / 'c').symlink_to(disk)  # Only the link lies in memory.
         c.settings['data_dir'] = memory / 'c/c'
         wait_voting(start_all(nodes))
+        reload(b, accept=None)
         advice, = wait_until('a hears of it', lambda: advice_on(a, 'lasting_store'))
         assert advice['name'] == 'b' and 'tmpfs' in advice['text'] and not advice['alarm']
         wait_until('the verdict stays', lambda: b.status()['verdict']['title'] == 'Healthy')

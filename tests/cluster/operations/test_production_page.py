@@ -9,7 +9,7 @@ from harness.manual import snippet
 
 def test_the_commands_for_tls_work_as_written(cluster):
     here = cluster.directory
-    commands = textwrap.dedent(snippet('deploy/manual/operate/production.md', 'sh', '## Switch TLS on'))
+    commands = textwrap.dedent(snippet('deploy/manual/operate/production.md', 'sh', '## Three machines'))
     subprocess.run(['sh', '-ec', commands.replace('10.0.0.', '127.0.0.')], cwd=here, check=True)
     node = cluster.add('a', tls_certificate_file=here / 'node1.pem', tls_key_file=here / 'node1.key',
                        tls='optional').start()
