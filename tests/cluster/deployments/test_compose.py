@@ -467,12 +467,16 @@ def test_a_stopped_container_is_given_up_and_comes_back_with_nobody_acting(compo
 def test_the_profile_backup_saves_what_the_service_restore_brings_back(composed):
     node = composed.nodes[0]
     node.call('put', 'dropped', 'k', 'v')
+    index = 'run', '-T', '--rm', '--entrypoint', 'shoal', 'keys', 'index', 'dropped', 'field'
+    composed.compose(*index)
     composed.compose('--profile', 'backup', 'up', '-d', 'backup')
     wait_until('a backup follows that of the tutorial', lambda: 'backup 2:' in composed.log_of('backup'))
     composed.compose('--profile', 'backup', 'rm', '-sf', 'backup')
     node.call('delete', 'dropped', 'k')
+    composed.compose(*index, '--drop')
     composed.compose('run', '-T', '--rm', 'restore', '--bucket', 'dropped', '--exact')
     assert node.call('get', 'dropped', 'k')['values'] == [b'v']
+    assert len(node.call('indexes', 'dropped')['indexes']) == 1
 
 
 @pytest.mark.nightly

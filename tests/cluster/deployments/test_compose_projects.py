@@ -220,6 +220,9 @@ def test_a_project_of_the_last_release_upgrades_its_nodes_first_and_keeps_its_ov
         else:
             compose('build')
         compose('run --rm shoal-check')
+        assert 'compose-restore admin' in compose(
+            "run -T --rm --entrypoint sh tokens -c 'while read -r a b c; do echo $a $b; done "
+            "</etc/shoal/clients'")
         steps = re.search(r'for each node:\n\n(.*?)\n\n', read(SECOND_PAGE), re.S)[1]
         for name in names:
             for line in steps.replace('node1', name).splitlines():

@@ -188,3 +188,20 @@ def test_the_secrets_of_compose_serve_health_checks_and_key_changes(cluster):
                      '--token-file', cluster.directory / f'compose-{name}.token')
         assert done.returncode == code, done
     assert secrets('remove', 'app').returncode == 0 and clients.read_text() == first
+
+
+def test_the_token_of_composes_restore_may_declare_indexes_also_in_an_old_project(cluster):
+    def initialised():
+        subprocess.run([ROOT / 'deploy/image/shoal-secrets', cluster.directory, 'init'], check=True,
+                       env={'PATH': os.path.dirname(SHOALD)})
+        return clients.read_text(), token.read_text()
+    clients, token = cluster.directory / 'clients', cluster.directory / 'compose-restore.token'
+    new = initialised()
+    old = new[0].replace('compose-restore admin ', 'compose-restore write ')
+    assert old != new[0]
+    clients.write_text(old)
+    assert initialised() == new == initialised()
+    node = cluster.add('a', client_auth_file=clients)
+    node.token = new[1].split()[-1]
+    serving(node.start()).call('put', 'b', 'k', b'v')
+    assert shoal('index', 'b', 'field', '--node', node.address, '--token-file', token).returncode == 0
