@@ -50,14 +50,15 @@ static json_t *json_of_names(const struct backup_name *names, unsigned count)
     return array;
 }
 
-json_t *backup_json_of_index(const struct declared_index *index)
+static json_t *json_of_index(const struct declared_index *index)
 {
     struct index_field fields[INDEX_FIELDS_MAX];
     const unsigned count = index_fields_decode(declared_fields(index), fields);
     json_t *texts = json_array();
 
     for (unsigned i = 0; i < count; i++)
-        (void)json_array_append_new(texts, json_bytes(fields[i].text));
+        (void)json_array_append_new(
+            texts, json_stringn((const char *)fields[i].text.data, fields[i].text.size));
     return json_pack("{s:o, s:o}", "bucket", json_bytes(declared_bucket(index)), "fields", texts);
 }
 
@@ -68,7 +69,7 @@ json_t *backup_json(const struct manifest *manifest, unsigned marks)
     json_t *indexes = json_array();
 
     for (unsigned i = 0; i < info->index_count; i++)
-        (void)json_array_append_new(indexes, backup_json_of_index(&info->indexes[i]));
+        (void)json_array_append_new(indexes, json_of_index(&info->indexes[i]));
     return json_pack("{s:I, s:I, s:I, s:s, s:I, s:I, s:I, s:o, s:o, s:b, s:o}", "number",
                      (json_int_t)info->number, "begun_ms", (json_int_t)info->begun_ms, "ended_ms",
                      (json_int_t)info->ended_ms, "cluster_id", info->cluster_id, "keys",

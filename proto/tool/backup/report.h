@@ -12,7 +12,6 @@ const char *age_text(uint64_t ms, char text[static SIZE_TEXT_SIZE]);
 /* Prints which buckets a backup covers on standard error, as a phrase such as "all buckets",
  * without a newline. */
 void backup_print_scope(const struct backup_scope *scope);
-json_t *backup_json_of_index(const struct declared_index *index);
 /* `marks` has the bits of enum backup_mark, which the manifest adds to its count of damaged keys.
  */
 json_t *backup_json(const struct manifest *manifest, unsigned marks);

@@ -89,7 +89,7 @@ struct arguments {
     uint64_t deleted_backup;               /* The number of the backup that --delete names, or 0. */
     bool verify;
     const char *at, *as; /* for `restore` */
-    bool exact, diff, yes;
+    bool exact, diff, yes, mix_registers;
     /* With --backup, `get`, `list` and `export` read this directory instead of the cluster. */
     const char *backup;
 

@@ -253,21 +253,23 @@ COMMAND(BACKUPS, tool_backups, OFFLINE, "backups", "DIR", 1, 1,
     "Exit code 0: done; 2: error, or a file is damaged or missing.\n")
 COMMAND(RESTORE, tool_restore, ROUTES, "restore", "DIR", 1, 1,
     "consistency at bucket prefix as overwrite exact plan diff yes r w pw dw force retry-seconds "
-    "encryption-key-file",
+    "mix-registers encryption-key-file",
     "stores the keys of a backup",
     "restore /var/backups/shoal --at 2h --plan",
     "Without a flag, it only adds the keys that are absent. --overwrite also puts\n"
-    "changed keys back, and keeps new ones. --exact deletes the new ones too, except in\n"
-    "a bucket or prefix of which the backup has no key. Both also replace locks that\n"
-    "are held, and at a terminal both ask first. --plan only counts.\n"
+    "changed keys back, and keeps new ones. --exact deletes the new ones too. Both also\n"
+    "replace locks that are held, and at a terminal both ask first. --plan only counts.\n"
+    "A bucket of which the backup has no key is emptied only by --exact of everything,\n"
+    "and without a terminal only with --yes. In a cluster that uses transactions, it\n"
+    "refuses to set only some of the changed registers back, unless --mix-registers.\n"
     "It is safe to repeat, and to interrupt. --at takes a time (2026-03-01T12:00Z;\n"
     "without a zone, local time), an age (90m, 2h, 3d), or the number of a backup.\n"
-    "It needs a write token, also for --plan and --diff. To look into a backup, use\n"
-    "shoal list, get or export with --backup DIR.\n"
-    "Backups hold no secondary indexes. In a new cluster, declare them with shoal index.\n"
+    "It needs a write token, also for --plan and --diff, or an admin token to declare\n"
+    "the backup's groups and indexes. To look into a backup, use shoal list, get or\n"
+    "export with --backup DIR.\n"
     "Exit code 0: done; 2: error, keys were refused, or files are damaged; 3: done, but\n"
-    "the backup lacks the damaged keys that were named or may lack registers, a\n"
-    "newer one was unusable, or --exact may have left new registers.\n")
+    "indexes are not declared, the backup lacks the damaged keys that were named or may\n"
+    "lack registers, a newer one was unusable, or --exact may have left new keys.\n")
 COMMAND(EXPORT, tool_export, ROUTES, "export", "[BUCKET]", 0, 1,
     "consistency r prefix retry-seconds backup at encryption-key-file",
     "prints all keys and values, for import",

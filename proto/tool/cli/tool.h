@@ -121,6 +121,9 @@ void tool_print_command(const struct arguments *arguments, const char *command);
 /* The same, for a command that ends with names of the user's, such as a bucket and its fields. */
 void tool_write_command(FILE *file, const struct arguments *arguments, const char *command,
                         const char *const *names, unsigned count);
+/* The same, for the command that declares an index. `names` are its bucket and its fields. */
+void tool_write_index_command(FILE *file, const struct arguments *arguments,
+                              const char *const *names, unsigned count);
 void tool_write_word(FILE *file, const char *word); /* quoted for a shell, if it needs that */
 /* Prints a line of the status, without its newline. On a terminal, the text is wrapped between
  * words. Scripts get it in one line. */

@@ -33,6 +33,15 @@ static bool is_verb(const char *word)
     return false;
 }
 
+void tool_write_index_command(FILE *file, const struct arguments *arguments,
+                              const char *const *names, unsigned count)
+{
+    struct arguments shown = *arguments;
+
+    shown.has_dashes = is_verb(names[0]) || is_verb(names[1]);
+    tool_write_command(file, &shown, "index", names, count);
+}
+
 /* A field may really have such a name, and scripts may declare it, so this is no refusal. */
 static void warn_of_odd_fields(const struct arguments *arguments)
 {

@@ -112,7 +112,7 @@ def test_nothing_waits_for_keys_that_are_synced_nor_without_dw(cluster):
     node, *_ = nodes = start(cluster)
     backups, text = cluster.directory / 'backups', export_of(('k', {'value': 'v'}))
     assert imported(node, text, '--dw', 3) == {'stored': 1}
-    tool(node, 'backup', backups)
+    tool(node, 'backup', backups, 'b')
     node.call('register_put', 'other', 'freed', 'v')
     node.call('register_delete', 'other', 'freed')
     with hanging_syncs(nodes):

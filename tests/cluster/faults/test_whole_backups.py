@@ -337,22 +337,6 @@ def test_a_cluster_without_transactions_is_never_held_or_marked_and_gets_no_warn
     assert {params[0][2] for params in proxy.heard('touched')} == {0}
 
 
-def test_a_restore_warns_if_it_can_break_what_transactions_keep_true(cluster):
-    def warnings(*flags):
-        done = backups.run('restore', *flags)
-        assert done.returncode == 0, done
-        return 'only some of its' in done.stderr, 'mixed with present ones' in done.stderr
-
-    a, = open_accounts(cluster, 'a')
-    backups = Backups(cluster, a)
-    take_whole(backups)
-    assert warnings() == warnings('--overwrite') == (False, True)
-    assert warnings('--exact') == warnings('--diff') == (False, False)
-    assert warnings('--exact', '--bucket', 'bank') == (True, False)
-    take_whole(backups, 'bank')
-    assert warnings('--exact', '--at', '2') == (True, False)
-
-
 def test_the_status_advises_upgrading_a_tool_that_reads_without_a_watch(cluster):
     def read_as_an_older_tool():
         a.call('changes', [[], bytes(16), b'', False])

@@ -85,12 +85,13 @@ def test_exact_makes_only_the_chosen_keys_as_they_were(cluster):
     assert restored(node, *words, '--plan') == {'replaced': KINDS, 'deleted': KINDS}
     assert content(node) == changed
     assert restored(node, *words) == {'replaced': KINDS, 'deleted': KINDS}
-    rest = {'added': KINDS - 2, 'replaced': 2, 'deleted': KINDS, 'unchanged': 2 * KINDS, 'foreign': KINDS}
-    assert restored(node, directory, '--exact', '--plan') == restored(node, directory, '--exact') == rest
+    rest = {'added': KINDS - 2, 'replaced': 2, 'deleted': KINDS, 'unchanged': 2 * KINDS}
+    words = directory, '--exact', '--bucket', 'b'
+    assert restored(node, *words, '--plan') == restored(node, *words) == rest
     assert content(node, 'b') == before and len(content(node, 'new')) == KINDS
     raised = versions(node)
     assert all(raised[name] >= version for name, version in earlier.items())
-    assert restored(node, directory, '--exact') == {'unchanged': 3 * KINDS, 'foreign': KINDS}
+    assert restored(node, *words) == {'unchanged': 3 * KINDS}
     assert versions(node) == raised
 
     assert "no keys in the bucket 'new'" in complaint(node, directory, '--exact', '--bucket', 'new')
@@ -192,8 +193,8 @@ def test_exact_deletes_nothing_that_a_damaged_backup_lacks(cluster):
     assert tool(node, 'backup', directory, code=3)['damaged'] == 1
     new, = started(cluster, 'x', partitions=64)
     send(new, [('put', bucket, key, 'live') for bucket in 'bc' for key in ('k0', 'newer')])
-    for flags in [], ['--bucket', 'b', '--as', 'c']:
-        counts = restored(new, directory, '--exact', *flags, code=3)
+    for flags in [], ['--as', 'c']:
+        counts = restored(new, directory, '--exact', '--bucket', 'b', *flags, code=3)
         assert (counts['added'], counts['deleted'], counts['damaged']) == (199, 1, 1), counts
     assert [new.call('get', bucket, 'k0')['values'] for bucket in 'bc'] == [[b'live']] * 2
 

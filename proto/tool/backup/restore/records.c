@@ -22,12 +22,22 @@ bool selection_has_bucket(const struct selection *selection, const struct export
 
 bool selection_has_key(const struct selection *selection, const struct export_key *key)
 {
-    return selection_has_bucket(selection, key) && has_prefix(key->key, selection->prefix);
+    return selection_has_bucket(selection, key) && selection_has_name(selection, key->key);
+}
+
+bool selection_has_name(const struct selection *selection, struct shoal_bytes key)
+{
+    return has_prefix(key, selection->prefix);
+}
+
+bool record_has_content(const struct backup_record *record)
+{
+    return !record->damaged && record->key->value_count + record->key->item_count > 0;
 }
 
 static void take_missing(struct records *records, const struct export_key *key)
 {
-    if (key && !selection_has_key(&records->selection, key))
+    if (records->is_preview || (key && !selection_has_key(&records->selection, key)))
         return;
     records->missing++;
     records->nameless += !key;
@@ -57,12 +67,24 @@ static bool go_past_error(struct records *records)
 {
     CLEANUP(mem_freep) char *first = mem_string(backup_dir_error(records->dir));
 
-    print_error(records);
+    if (!records->is_preview)
+        print_error(records);
     records->stopped = !backup_skip_damage(records->reader);
     records->met_damage |= !records->stopped;
-    if (records->stopped && strcmp(first, backup_dir_error(records->dir)) != 0)
+    if (records->stopped &&
+        (records->is_preview || strcmp(first, backup_dir_error(records->dir)) != 0))
         print_error(records);
     return !records->stopped;
+}
+
+bool records_open_preview(struct records *records, struct backup_dir *dir,
+                          const struct backup_info *info)
+{
+    *records =
+        (struct records){.dir = dir, .reader = backup_reader_new(dir, info), .is_preview = true};
+    if (!records->reader)
+        print_error(records);
+    return records->reader != NULL;
 }
 
 void records_warn_if_incomplete(struct records *records)

@@ -17,6 +17,10 @@ struct selection {
 
 bool selection_has_bucket(const struct selection *selection, const struct export_key *key);
 bool selection_has_key(const struct selection *selection, const struct export_key *key);
+/* Whether the key's name has the prefix, whatever its bucket. */
+bool selection_has_name(const struct selection *selection, struct shoal_bytes key);
+/* Whether the key existed, and could be read. A deleted register has neither values nor items. */
+bool record_has_content(const struct backup_record *record);
 
 /* The caller sets the members from `dir` to `omits_doubtful`, and zeroes the rest. */
 struct records {
@@ -25,6 +29,7 @@ struct records {
     struct selection selection;
     bool omits_doubtful; /* Treat keys with BACKUP_KEY_IN_DOUBT as missing. */
 
+    bool is_preview; /* Damage is skipped in silence, because a later reading reports it. */
     bool may_lack_registers, may_be_torn; /* set by records_warn_if_incomplete */
     bool met_damage;
     bool stopped; /* A file cannot be read, and the cause has been printed. */
@@ -35,6 +40,10 @@ struct records {
     json_t *named;
 };
 
+/* Opens the whole backup for a reading before the actual one. On failure, it prints the cause and
+ * returns false. Call records_fini in either case. */
+MUST_CHECK bool records_open_preview(struct records *records, struct backup_dir *dir,
+                                     const struct backup_info *info);
 void records_warn_if_incomplete(struct records *records);
 /* Reads the next key, which the caller frees. Returns false at the end, or after a failure, which
  * sets `stopped`. */

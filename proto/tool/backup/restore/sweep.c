@@ -2,11 +2,12 @@
 #include "proto/tool/backup/restore/sweep.h"
 
 #include "proto/base/memory.h"
-#include "proto/client/lib/answers/wanted.h"
 #include "proto/model/register.h"
+#include "proto/tool/backup/restore/listing.h"
 #include "proto/tool/cli/progress.h"
 #include "proto/tool/io/interrupt.h"
 #include "proto/tool/io/temporary.h"
+#include "proto/tool/io/terminal.h"
 
 #include <errno.h>
 
@@ -20,26 +21,6 @@ enum {
 static struct bytes bytes_in(struct shoal_bytes view)
 {
     return bytes_of(view.data, view.size);
-}
-
-/* Prints why the call has failed, and returns false. */
-static bool fail_call(int outcome, const struct shoal_reply *reply)
-{
-    if (outcome)
-        (void)tool_refused(outcome);
-    else if (reply->failed)
-        tool_print_failure(reply);
-    else
-        tool_complain("%s sent a malformed answer", reply->node);
-    return false;
-}
-
-static struct shoal_options options_of(const struct tool *tool, uint32_t taken)
-{
-    struct shoal_options options = tool->arguments.options;
-
-    options.set &= taken | SHOAL_OPTION_TIMEOUT_MS;
-    return options;
 }
 
 bool sweep_init(struct sweep *sweep, struct tool *tool, const struct backup_info *backup,
@@ -109,31 +90,100 @@ static struct export_key *empty_key(const struct shoal_entry *entry, bool is_reg
     return key;
 }
 
-/* Whether the page's next entry is that of a deleted key. Such a key has no values, or for a
- * register the value nil. */
-static bool next_is_deleted(const struct shoal_page *page)
+bool sweep_is_of_everything(const struct sweep *sweep)
 {
-    struct wanted values = {.name = "values", .type = PACKED_ARRAY};
-    struct wanted value = {.name = "value", .type = PACKED_BIN};
-    struct shoal_bytes rest = page->rest;
+    const struct backup_scope *scope = &sweep->backup->scope;
 
-    if (!wanted_read(&rest, &values, 1) || !values.found)
-        return false;
-    rest = wanted_view(&values);
-    return !wanted_read(&rest, &value, 1) || (value.found && !value.value.bytes.data);
+    return sweep->selection.bucket.size == 0 && scope->bucket_count + scope->prefix_count == 0;
 }
 
-static void take_page(struct sweep *sweep, struct import *import, struct shoal_page *page,
-                      bool registers)
+bool sweep_has_bucket(const struct sweep *sweep, struct shoal_bytes bucket)
 {
+    return key_set_has(&sweep->buckets, bucket, shoal_view(NULL, 0));
+}
+
+bool sweep_is_new(struct sweep *sweep, const struct shoal_entry *entry, bool is_register)
+{
+    return positions_lack(&sweep->saved,
+                          position_of(sweep, entry->bucket, entry->key, is_register));
+}
+
+/* --- buckets that were empty in the backup --- */
+
+static void name_for_emptying(struct sweep *sweep, struct shoal_bytes bucket)
+{
+    assert(sweep_is_of_everything(sweep));
+    if (terminal_is(stderr))
+        terminal_erase_line();
+    (void)fputs("shoal: the backup has no key in the bucket ", stderr);
+    import_print_name(stderr, bucket);
+    (void)fputs(", so --exact EMPTIES it\n", stderr);
+    sweep_note_bucket(sweep, bucket);
+}
+
+/* Reads on only until it meets this bucket, so the backup is read at most once for all buckets. */
+static bool is_in_backup(struct sweep *sweep, struct records *records, struct shoal_bytes bucket)
+{
+    for (struct backup_record record;
+         !sweep_has_bucket(sweep, bucket) && records_next(records, &record); mem_free(record.key)) {
+        if (record_has_content(&record))
+            sweep_note_bucket(sweep, record.key->bucket);
+    }
+    return sweep_has_bucket(sweep, bucket);
+}
+
+/* A restore from damaged files deletes nothing, so then there is nothing to name. */
+static bool name_emptied(struct sweep *sweep, const struct tool *tool, struct records *records,
+                         bool registers, uint64_t *count)
+{
+    CLEANUP(listing_fini)
+    struct listing listing = {.tool = tool, .registers = registers, .skips_deleted = true};
     struct shoal_entry entry;
 
-    for (bool deleted = next_is_deleted(page); shoal_page_next(page, &entry);
-         deleted = next_is_deleted(page)) {
-        if ((deleted && import->plans) ||
-            !positions_lack(&sweep->saved, position_of(sweep, entry.bucket, entry.key, registers)))
+    while (listing_next_page(&listing)) {
+        for (bool deleted; listing_next(&listing, &entry, &deleted);) {
+            if (deleted || is_in_backup(sweep, records, entry.bucket))
+                continue;
+            if (records->stopped || records->met_damage)
+                return !records->stopped;
+            name_for_emptying(sweep, entry.bucket);
+            ++*count;
+        }
+    }
+    return !listing.failed;
+}
+
+bool sweep_name_emptied(struct sweep *sweep, const struct tool *tool, struct backup_dir *dir,
+                        uint64_t *ret_count)
+{
+    CLEANUP(records_fini) struct records records = {0};
+
+    *ret_count = 0;
+    return records_open_preview(&records, dir, sweep->backup) &&
+           name_emptied(sweep, tool, &records, false, ret_count) &&
+           (backup_marks(records.reader) & BACKUP_MAY_LACK_REGISTERS ||
+            name_emptied(sweep, tool, &records, true, ret_count));
+}
+
+/* --- deleting --- */
+
+/* A key that is deleted already needs no consent. */
+static bool may_delete_in(struct sweep *sweep, struct shoal_bytes bucket, bool deleted)
+{
+    if (!deleted && sweep->empties_all && !sweep_has_bucket(sweep, bucket))
+        name_for_emptying(sweep, bucket);
+    return sweep_has_bucket(sweep, bucket) || (deleted && sweep_is_of_everything(sweep));
+}
+
+static void take_page(struct sweep *sweep, struct import *import, struct listing *listing)
+{
+    const bool registers = listing->registers;
+    struct shoal_entry entry;
+
+    for (bool deleted; listing_next(listing, &entry, &deleted);) {
+        if ((deleted && import->plans) || !sweep_is_new(sweep, &entry, registers))
             continue;
-        if (!key_set_has(&sweep->buckets, entry.bucket, shoal_view(NULL, 0)))
+        if (!may_delete_in(sweep, entry.bucket, deleted))
             sweep->foreign += !deleted;
         else if (!was_damaged(sweep, &entry, registers))
             import_key(import, empty_key(&entry, registers));
@@ -141,7 +191,7 @@ static void take_page(struct sweep *sweep, struct import *import, struct shoal_p
     import_finish(import);
 }
 
-static bool may_go_on(const struct sweep *sweep)
+bool sweep_may_go_on(const struct sweep *sweep)
 {
     const int error = sweep->saved.error;
 
@@ -157,62 +207,40 @@ static bool may_go_on(const struct sweep *sweep)
     return !error && !sweep->too_damaged;
 }
 
-/* Nodes before 1.0 refuse to list the deleted ones among plain keys. */
-static int list_page(struct patience *patience, const struct tool *tool,
-                     struct shoal_request *request, struct shoal_reply *ret_reply)
-{
-    const int r = retry_call(patience, tool, request, ret_reply);
-
-    if (r || !ret_reply->failed || strcmp(ret_reply->code, "bad_request") != 0)
-        return r;
-    request->options.set &= ~(uint32_t)SHOAL_OPTION_DELETED;
-    shoal_reply_fini(ret_reply);
-    return retry_call(patience, tool, request, ret_reply);
-}
-
 /* It also takes the keys that are deleted already. An interrupted restore may have deleted them,
  * and a power cut would bring them back until that is synced. */
 static bool walk(struct sweep *sweep, struct import *import, bool registers)
 {
-    struct shoal_request request = {
-        .method = SHOAL_LIST,
-        .bucket = sweep->selection.target,
-        .key = sweep->selection.prefix,
-        .options = options_of(import->tool, SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R)};
-    struct patience patience = {0};
-    struct shoal_page page = {0};
+    CLEANUP(listing_fini)
+    struct listing listing = {.tool = import->tool,
+                              .bucket = sweep->selection.target,
+                              .prefix = sweep->selection.prefix,
+                              .registers = registers,
+                              .skips_deleted = import->plans};
     struct progress progress;
     uint64_t count = 0;
 
-    request.options.set |= registers ? SHOAL_OPTION_REGISTERS : 0;
-    /* With this option, a listing also goes past registers that cannot be decided. */
-    request.options.set |= import->plans && !registers ? 0 : SHOAL_OPTION_DELETED;
     positions_rewind(&sweep->saved);
     progress_begin(&progress, registers ? "registers" : "comparing", ALL_PPM, shoal_now_us());
     progress.quiet = import->tool->arguments.json || !progress.terminal;
-    do {
-        CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
-        int r;
-
-        request.value = shoal_view(page.cursor, page.cursor_size);
-        r = list_page(&patience, import->tool, &request, &reply);
-        if (r || !shoal_page_open(&reply, &page))
-            return fail_call(r, &reply);
-        count += page.count;
-        take_page(sweep, import, &page, registers);
-        if (!may_go_on(sweep) || import->stopped || interrupted())
+    while (listing_next_page(&listing)) {
+        count += listing.page.count;
+        take_page(sweep, import, &listing);
+        if (!sweep_may_go_on(sweep) || import->stopped || interrupted())
             return false;
-        progress_show(&progress, page.done_ppm, count, shoal_now_us());
-    } while (page.cursor_size > 0);
+        progress_show(&progress, listing.page.done_ppm, count, shoal_now_us());
+    }
+    if (listing.failed)
+        return false;
     progress_end(&progress, count, shoal_now_us());
-    sweep->missed_registers |= patience.incomplete;
+    sweep->missed_registers |= listing.patience.incomplete;
     return true;
 }
 
 bool sweep_run(struct sweep *sweep, struct import *import)
 {
     const uint64_t expired = import->counts.fates[FATE_EXPIRED] - import->counts.deleted;
-    const bool complete = may_go_on(sweep) && walk(sweep, import, false) &&
+    const bool complete = sweep_may_go_on(sweep) && walk(sweep, import, false) &&
                           (sweep->keeps_registers || walk(sweep, import, true));
 
     if (complete && sweep->keeps_registers)

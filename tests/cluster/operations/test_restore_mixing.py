@@ -1,0 +1,176 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A restore that exits with 0 leaves no half of a transaction."""
+import itertools
+import os
+import pty
+import subprocess
+
+import pytest
+
+from harness.backups import Backups
+from harness.cluster import SHOAL, TOOL_S, Cluster, Node, environment
+from harness.proxy import Proxy
+from harness.raw_transactions import item, wait_transactions
+from harness.restoring import KINDS, content, each_kind, restored, send, started
+from harness.tokens import start_with_tokens
+
+MIXES = 'would mix old and present registers'
+SAVED = {'a1': '1', 'a2': '1', 'z1': '1'}
+
+
+def commit(node: Node, bucket: str = 'b', **values: str | None) -> None:
+    node.call('register_commit', [item(key, bucket, put=value) if value else item(key, bucket, delete=True)
+                                  for key, value in values.items()])
+
+
+def registers(node: Node, bucket: str = 'b') -> dict[str, str]:
+    return {key: entry[0].decode() for (_, key, is_register), entry in content(node, bucket).items()
+            if is_register}
+
+
+def saved(cluster: Cluster, *buckets: str) -> tuple[Node, Backups]:
+    node, = started(cluster, 'a')
+    wait_transactions([node])
+    commit(node, **SAVED)
+    backups = Backups(cluster, node)
+    backups.take(*buckets)
+    return node, backups
+
+
+def test_a_restore_is_refused_just_if_it_would_end_between_the_backup_and_the_present(cluster):
+    """Each case also runs with --mix-registers, which shows what the restore would have left."""
+    def become(state: dict[str, str]) -> None:
+        commit(node, **{key: state.get(key) for key in ('a1', 'a2', 'a3', 'z1', 'z2')})
+
+    node, backups = saved(cluster)
+    changes = [{'a1': None}, {'a2': '2'}, {'a3': '2'}, {'z1': None}, {'z2': '2'}]
+    refusals = 0
+    for first, second in itertools.combinations_with_replacement(changes, 2):
+        present = {key: value for key, value in {**SAVED, **first, **second}.items() if value}
+        for mode, prefix in itertools.product(([], ['--overwrite'], ['--exact']),
+                                              ([], ['--bucket', 'b', '--prefix', 'a'])):
+            become(present)
+            done, after = backups.run('restore', *mode, *prefix), registers(node)
+            if done.returncode == 0:
+                assert after in (SAVED, present), (present, done)
+                continue
+            assert done.returncode == 2 and MIXES in done.stderr and after == present, (present, done)
+            backups.json('restore', *mode, *prefix, '--mix-registers')
+            assert registers(node) not in (SAVED, present), (present, done)
+            refusals += 1
+    assert refusals > 20
+
+
+def test_a_refusal_names_registers_and_changes_no_key(cluster):
+    node, backups = saved(cluster)
+    send(node, each_kind('plain', ''))
+    backups.take()
+    node.call('drop', 'plain')
+    commit(node, a1=None)
+    commit(node, 'archive', a1='1')
+    before = content(node)
+    for flags, code in ([], 2), (['--yes', '--force'], 2), (['--plan'], 0):
+        done = backups.run('restore', *flags)
+        assert done.returncode == code and '"b" "a1": old' in done.stderr, done
+        assert '"archive" "a1": present' in done.stderr and content(node) == before
+    assert MIXES not in backups.run('restore', '--diff').stderr
+    assert restored(node, backups.path, '--bucket', 'plain') == {'added': KINDS - 2, 'unchanged': 2}
+
+
+def test_an_interrupted_restore_and_a_copy_need_no_flag(cluster):
+    old, backups = saved(cluster)
+    new, = started(cluster, 'x')
+    wait_transactions([new])
+    commit(new, 'other', gone='1')
+    commit(new, 'other', gone=None)
+    for node in old, new:
+        restored(node, backups.path)
+        commit(node, a2=None, z1=None)  # That leaves what an interrupted restore has stored.
+        assert restored(node, backups.path) == {'added': 2, 'unchanged': 1}
+    commit(old, a1='2', a2=None)
+    assert restored(old, backups.path, '--bucket', 'b', '--as', 'copy') == {'added': 3}
+    commit(old, 'copy', a1='2', a2=None)
+    backups.refuses('"copy" "a1": present', 'restore', '--bucket', 'b', '--as', 'copy')
+
+
+def test_a_cluster_without_transactions_may_mix_its_registers(cluster):
+    node, = started(cluster, 'a')
+    send(node, [('register_put', 'b', key, '1') for key in 'xy'])
+    backups = Backups(cluster, node)
+    backups.take()
+    send(node, [('register_delete', 'b', 'x'), ('register_put', 'b', 'y', '2')])
+    assert restored(node, backups.path) == {'added': 1, 'kept': 1}
+
+
+def test_a_backup_of_some_buckets_is_compared_only_with_those(cluster):
+    node, backups = saved(cluster, 'b', 'outbox')
+    commit(node, a1=None)
+    commit(node, 'other', k='1')
+    done = backups.run('restore')
+    assert done.returncode == 0 and 'only some of its buckets' in done.stderr and registers(node) == SAVED
+    commit(node, a3='1')
+    commit(node, 'outbox', event='1')
+    backups.refuses('first empty the buckets', 'restore', '--exact', '--yes')
+    commit(node, 'outbox', event=None)
+    assert restored(node, backups.path, '--exact', '--yes') == {'deleted': 1, 'unchanged': 3, 'foreign': 1}
+
+
+def test_a_token_for_some_buckets_meets_the_same_rule(cluster):
+    (node,), tokens = start_with_tokens(cluster, 'a', partitions=16)
+    wait_transactions([node])
+    commit(node, 'carts.a', **SAVED)
+    backups = Backups(cluster, node, '--token-file', tokens.file('app'))
+    backups.take()
+    commit(node, 'carts.a', a1=None)
+    assert backups.json('restore')['added'] == 1
+    commit(node, 'carts.a', a1=None, a2='2')
+    backups.refuses(MIXES, 'restore')
+
+
+@pytest.mark.parametrize('method, words', [('touched', 'this cluster uses'), ('list', 'cannot tell')])
+def test_a_failed_question_lets_no_mix_through(cluster, method, words):
+    node, _ = saved(cluster)
+    commit(node, a1=None, a3='1')
+    proxy = Proxy(node)
+    proxy.faults[method] = ['refused', 'it has failed', {}]
+    Backups(cluster, proxy, '--no-route').refuses(words, 'restore')
+    assert 'a1' not in registers(node)
+
+
+def at_terminal(backups: Backups, meanwhile, answer: bytes) -> tuple[int, str]:
+    """Returns the exit code of `restore --exact`, and what it has shown before its question."""
+    ours, theirs = pty.openpty()
+    with subprocess.Popen([SHOAL, 'restore', backups.path, '--exact', '--node', backups.node.address],
+                          stdin=theirs, stderr=theirs, env=environment()) as process:
+        os.close(theirs)
+        shown = b''
+        while b'[y/N]' not in shown:
+            shown += os.read(ours, 4096)
+        meanwhile()
+        os.write(ours, answer)
+        code = process.wait(TOOL_S)
+    os.close(ours)
+    return code, shown.decode()
+
+
+def test_exact_empties_a_bucket_only_with_consent(cluster):
+    node, backups = saved(cluster)
+    commit(node, 'emptied', gone='1')
+    commit(node, 'emptied', gone=None)
+    assert restored(node, backups.path, '--exact') == {'unchanged': 3}
+    commit(node, a3='1')
+    commit(node, 'outbox', event='1')
+    node.call('put', 'new\x1b', 'k', 'v')
+    before = content(node)
+    for flags, code in ([], 2), (['--plan'], 0), (['--diff'], 0):
+        done = backups.run('restore', '--exact', *flags)
+        assert done.returncode == code and done.stderr.count('EMPTIES') == 2, done
+        assert '"outbox"' in done.stderr and r'"new\x1b"' in done.stderr and content(node) == before
+    code, shown = at_terminal(backups, lambda: None, b'n\n')
+    assert code == 2 and '"outbox"' in shown and content(node) == before
+
+    code, _ = at_terminal(backups, lambda: commit(node, 'unnamed', k='1'), b'y\n')
+    assert code == 3 and {bucket for bucket, _, _ in content(node)} == {'b', 'unnamed'}
+    assert restored(node, backups.path, '--exact', '--bucket', 'b', '--yes') == {'unchanged': 3}
+    assert restored(node, backups.path, '--exact', '--yes') == {'deleted': 1, 'unchanged': 3}
+    assert registers(node) == SAVED and len(content(node)) == 3
