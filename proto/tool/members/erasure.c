@@ -84,7 +84,8 @@ bool erasure_wait(const struct tool *tool, const json_t *members, const char *na
     if (!shoal) {
         note(not_erased, name,
              "cannot be reached from here; its log says files-erased when they are gone");
-        return false;
+        return tool->arguments.command != COMMAND_REMOVE &&
+               tool->arguments.command != COMMAND_REGION;
     }
     status = watch(shoal, name, until_us);
     shoal_close(shoal);

@@ -7,7 +7,11 @@
 #include "proto/tool/cli/tool.h"
 
 /* Waits until the node `name` has erased its files, but not past `until_us`. Its address is taken
- * from `members`, the list in a status. Returns whether the node has confirmed the erasure. If not,
- * the reason is printed and added to the map `not_erased`. */
+ * from `members`, the list in a status. If the erasure is not confirmed, the reason is printed and
+ * added to the map `not_erased`.
+ *
+ * Returns false if that makes the command incomplete. A node that cannot be reached at all does so
+ * only for the commands that remove it, because `cancel` and `status` often see a dead node leave.
+ */
 bool erasure_wait(const struct tool *tool, const json_t *members, const char *name,
                   uint64_t until_us, json_t *not_erased);
