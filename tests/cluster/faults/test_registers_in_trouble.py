@@ -18,6 +18,7 @@ from harness.client_rules import CLIENTS, execute
 from harness.cluster import (REQUEST_TIMEOUT_MS, SHOAL, TOOL_S, Refused, mounted, refused, wait_until,
                              wait_voting, wait_whole)
 from harness.exports import tool
+from harness.proxy import Proxy
 from harness.python_client import shoal
 
 NODE_JS_DROP = """
@@ -155,6 +156,23 @@ def test_a_backup_waits_long_only_for_its_first_undecided_register(cluster):
              '--node', nodes[0].address], capture_output=True, text=True, timeout=TOOL_S, check=False)
         assert done.returncode == 3 and done.stderr.count('timeout_ms was 5000') == 1, done
         assert 'timeout_ms was 1000' in done.stderr, done
+
+
+def test_an_export_rescues_undecided_registers_in_a_cluster_with_transactions(cluster):
+    with contextlib.ExitStack() as stack:
+        nodes, disks = start_on_small_disks(cluster, stack)
+        a = nodes[0]
+        a.call('register_commit', [{'bucket': 'bank', 'key': key, 'add': 1} for key in ('ann', 'bob')])
+        names = proposed_by(a, 'b')
+        for name in names:
+            a.call('register_put', *name, 'old')
+        leave_undecided(nodes, disks, names)
+        proxy = Proxy(a, splits=True)
+        done = tool(proxy, 'export', '--no-route', '--r', 'all', '--retry-seconds', '0', '--timeout-ms', '600',
+                    code=2)
+        assert 'cannot be read now' in done.stderr and ': unsettled' in done.stderr, done
+        assert done.stdout.count('register_version') == 2 + len(names)
+        assert sum(params[0] == b'b' for params in proxy.heard('register_get')) == 1, 'it gives up at once'
 
 
 def test_exports_and_backups_say_that_they_may_lack_registers(cluster):

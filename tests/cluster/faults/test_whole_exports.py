@@ -9,10 +9,11 @@ import subprocess
 import pytest
 
 from harness.backups import call_all
-from harness.bank import ACCOUNTS, transfer
-from harness.cluster import TOOL, TOOL_S, environment, wait_until, wait_voting
+from harness.bank import ACCOUNTS, transfer, transferring
+from harness.cluster import TOOL, TOOL_S, environment, shoal, wait_until, wait_voting
 from harness.exports import imported, tool
 from harness.proxy import Proxy
+from harness.regions import delaying
 from harness.tokens import start_with_tokens
 
 TORN = 'may have a part of a transaction'
@@ -77,6 +78,17 @@ def test_commits_between_any_two_pages_leave_the_total(cluster, temporary):
         text = tool(proxy, 'export', *selection, '--no-route', variables={'TMPDIR': str(temporary)}).stdout
         assert total(text) == 0 and len(lines_of(text)) == count
     assert not list(temporary.iterdir())
+
+
+def test_it_is_whole_in_three_regions_and_says_if_its_own_is_cut_off(cluster):
+    with delaying(cluster, 1) as wan:
+        (eu, *_), (us, *_), _ = wan.form('eu', 'us', 'ap', partitions=16)
+        with transferring(us):
+            assert total(tool(eu, 'export').stdout) == 0
+        wan.cut('eu')
+        done = shoal('export', '--node', eu.address, '--consistency', 'local_quorum', '--retry-seconds', '0',
+                     '--timeout-ms', '2000')
+        assert done.returncode in (2, 3) and TORN in done.stderr, done
 
 
 def test_the_temporary_backup_changes_no_line(cluster):

@@ -27,7 +27,8 @@ def printed(*arguments, stdin=b''):
 
 def exported(node, *flags):
     done = shoal('export', '--node', node.address, *flags)
-    assert done.returncode == 0, done.stderr
+    is_limited = 'NOT an export of everything' in done.stderr
+    assert done.returncode == (3 if is_limited else 0) and 'transaction' not in done.stderr, done.stderr
     return printed(stdin=done.stdout.encode())
 
 

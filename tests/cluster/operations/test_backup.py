@@ -195,6 +195,8 @@ def test_a_limited_token_learns_nothing_of_other_buckets(cluster):
     assert Backups(cluster, a, '--token-file', tokens.file('reader')).take_exact()['keys'] == 1499
     for ranges, sums in (b'', b''), (wholes[0] + wholes[1], b''), (wholes[0], b'x'), (7, b''):
         refused('bad_request', 'ascending ranges', a.call, 'changes', [[], ranges, sums, False])
+    for prefix in 7, bytes(1025):
+        refused('bad_request', 'changes takes', a.call, 'changes', [[], wholes[0], b'', False, 0, prefix])
 
 
 def test_a_damaged_key_is_named_and_the_rest_is_saved(cluster):
