@@ -130,6 +130,12 @@ static inline bool http_has_idempotency_key(const struct http_request *request)
     return request->options.plain.set & SHOAL_OPTION_REQUEST_ID;
 }
 
+/* Go's library repeats any request that has the header, even with the value `none`. */
+static inline bool http_may_be_repeated(const struct http_request *request)
+{
+    return request->fields[FIELD_IDEMPOTENCY_KEY].data;
+}
+
 /* Clears the request id in a reply, so that the error offers the client no Idempotency-Key. Use it
  * for a write that cannot safely be repeated under its id. */
 static inline void http_forget_id(struct shoal_reply *reply)

@@ -101,7 +101,7 @@ bool http_complete_write(struct http_request *request, struct shoal_request *wri
         options->set |= SHOAL_OPTION_OVERWRITE;
         options->overwrite = true;
     }
-    return write->method != SHOAL_DELETE || !http_has_idempotency_key(request) ||
+    return write->method != SHOAL_DELETE || !http_may_be_repeated(request) ||
            refuse_repeat(request, "a delete");
 }
 
@@ -305,7 +305,7 @@ void http_typed_change(struct http_request *request)
               ? http_read_integer(request, json_object_get(request->json, "add"), "add",
                                   &change.amount)
               : read_edits(request, &edits)) ||
-        (http_has_idempotency_key(request) && !may_repeat(request, &change)))
+        (http_may_be_repeated(request) && !may_repeat(request, &change)))
         return;
     change.edits = (const struct shoal_edit *)edits.data;
     change.edit_count = edits.size / sizeof(struct shoal_edit);

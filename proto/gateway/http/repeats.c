@@ -32,7 +32,9 @@ bool http_read_idempotency_key(struct http_request *request, struct bytes text)
     size_t size;
     int r;
 
-    if (text_is(text, "none") || text_is(text, "\"none\""))
+    /* The case counts, because Python writes an unset variable as `None`. */
+    if (bytes_equal(text, bytes_of_string("none")) ||
+        bytes_equal(text, bytes_of_string("\"none\"")))
         return true;
     r = sodium_hex2bin(options->request_id, SHOAL_REQUEST_ID_SIZE, (const char *)text.data,
                        text.size, "-\"", &size, NULL);
@@ -49,7 +51,7 @@ bool http_read_idempotency_key(struct http_request *request, struct bytes text)
 
 bool http_allow_add(struct http_request *request)
 {
-    return request->fields[FIELD_IDEMPOTENCY_KEY].data ||
+    return http_may_be_repeated(request) ||
            HTTP_BAD(request, "an add to a register needs the header Idempotency-Key, because HTTP "
                              "libraries repeat requests by themselves, and it would count twice. "
                              "Give each write a new UUID of version 7. " KEY_RECIPE

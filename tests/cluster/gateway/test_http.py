@@ -278,7 +278,7 @@ def test_503_means_that_nothing_was_written(cluster):
                            'timeout': (504, 504), 'disk_full': (507, 507)}.items():
         for (method, *request), may_apply in itertools.product(writes, (False, True)):
             proxy.faults = {method: [code, 'planted', {'may_apply': may_apply}]}
-            error = http(statuses[may_apply], *request, **NO_KEY).json
+            error = http(statuses[may_apply], *request, **NO_KEY if method == 'register_add' else {}).json
             assert error['may_apply'] == may_apply, (code, request)
     proxy.faults = {'get': ['unavailable', 'planted', {}]}
     http(503, 'GET', '/v1/keys/b/k')
@@ -318,12 +318,13 @@ def test_an_add_to_a_register_needs_an_idempotency_key(cluster):
         key = subprocess.check_output(['sh', '-c', recipe], text=True).strip()
         for header in key, key, 'none', '"none"':
             http(status, 'POST', path, body, Idempotency_Key=header)
-        for header in '', 'null', 'none2':
+        for header in '', 'null', 'None', 'none2':
             assert recipe in http(400, 'POST', path, body, Idempotency_Key=header).json['message']
         assert int(http(200, 'GET', '/v1/registers/b/n').body) == 3 * (number + 1)
     http(400, 'POST', '/v1/registers/b/n', {'add': 1}, If_Match='"1", "2"')
     http(204, 'POST', '/v1/commit', {'items': items[:1]})
-    http(200, 'POST', '/v1/counters/b/c', {'add': 1}, **NO_KEY)
+    http(400, 'POST', '/v1/counters/b/c', {'add': 1}, **NO_KEY)  # The header would make Go repeat these.
+    http(400, 'DELETE', '/v1/keys/b/k', **NO_KEY)
 
 
 def test_another_write_with_the_same_name_is_no_repeat(cluster):
