@@ -4,38 +4,16 @@ import contextlib
 import itertools
 import os
 import shutil
-import subprocess
 import tempfile
 
 import pytest
 
 from harness.changes import command
-from harness.cluster import SHOALD, Cluster, Skipped, mounted, not_installed, shoald, wait_until
+from harness.cluster import SHOALD, Cluster, Skipped, mounted, shoald, wait_until
+from harness.file_systems import run, take_blocks
 
 NOBODY = 65534
 KEYS = [f'key{number}' for number in range(20)]
-
-
-def run(*words):
-    program = shutil.which(words[0], path=os.environ['PATH'] + ':/usr/sbin:/sbin')
-    if not program:
-        raise not_installed(f'{words[0]} is not installed')
-    done = subprocess.run([program, *map(str, words[1:])], capture_output=True, text=True)
-    if done.returncode != 0:
-        raise Skipped(f'{words[0]}: {done.stderr.strip()}')
-
-
-def take_blocks(directory):
-    """As root, who may also use the blocks that ext4 reserves."""
-    for size in 1 << 20, 4096, 4096:
-        with contextlib.suppress(OSError), open(directory / 'filler', 'ab', buffering=0) as file:
-            with contextlib.suppress(OSError):
-                most = shutil.disk_usage(directory).free * 15 // 16
-                os.posix_fallocate(file.fileno(), file.tell(), max(1, most))
-            with contextlib.suppress(OSError):
-                while file.write(b'x' * size):
-                    pass
-            os.fsync(file.fileno())
 
 
 def take_inodes(directory):

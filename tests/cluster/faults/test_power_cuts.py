@@ -2,19 +2,16 @@
 """All nodes share one ext4 file system, as under Compose, and the power fails while its syncs stall.
 The nodes have the default settings."""
 import contextlib
-import fcntl
-import os
 import shutil
-import struct
 import subprocess
 
 import pytest
 
 from harness.cluster import Refused, mounted, not_installed, patiently, wait_until, wait_voting
 from harness.faults import Faults
+from harness.file_systems import cut_power
 from harness.ways import ways_through
 
-SHUT_DOWN, WITHOUT_FLUSH = 0x8004587d, 2  # EXT4_IOC_SHUTDOWN and its flag
 STALL_MS, BRIEF = 600000, {'timeout_ms': 300}
 # For each kind of write: its method and parameters behind the key, and the value that it leaves.
 WRITES = {'put': (('put', 'new'), {}, [b'new', b'old']),
@@ -50,13 +47,7 @@ class Machine:
     def cut_power(self):
         for node in self.nodes:
             node.kill()
-        root = os.open(self.place, os.O_RDONLY)
-        fcntl.ioctl(root, SHUT_DOWN, struct.pack('I', WITHOUT_FLUSH))
-        os.close(root)
-        self.stack.close()
-        # Another test's mount namespace can keep the dead file system alive, and the same image would get it.
-        subprocess.run(['cp', '--sparse=always', self.image, f'{self.image}-after'], check=True)
-        self.image = f'{self.image}-after'
+        self.image = cut_power(self.place, self.image, self.stack.close)
         self.boot()
 
     def values(self, key):

@@ -62,6 +62,27 @@ static void test_syncs_when_someone_waits(void **state)
     assert_false(fixture->disk.syncing);
 }
 
+/* A sparse copy of a spare can have stale bytes behind a hole. */
+static void test_zeroes_ahead_change_no_byte_of_the_file(void **state)
+{
+    const struct fixture *fixture = *state;
+    static uint8_t expected[SEGMENT_SIZE], found[SEGMENT_SIZE + 1];
+    struct segment segment = {.zero_step = 2 * SEGMENT_SIZE, .allocated_to = SEGMENT_SIZE};
+
+    segment.fd = openat(fixture->directory, "spare-19", O_RDWR | O_CREAT, 0600);
+    assert_int_equal(ftruncate(segment.fd, SEGMENT_SIZE), 0);
+    for (unsigned at = 5000; at < SEGMENT_SIZE; at += 40000) {
+        expected[at] = 's';
+        assert_int_equal(pwrite(segment.fd, "s", 1, at), 1);
+    }
+    expected[0] = 'n';
+    assert_int_equal(segment_write(&segment, 0, bytes_of_string("n")), 0);
+    assert_true(lseek(segment.fd, 0, SEEK_HOLE) > 45000);
+    assert_int_equal(pread(segment.fd, found, sizeof(found), 0), SEGMENT_SIZE);
+    assert_memory_equal(found, expected, SEGMENT_SIZE);
+    assert_int_equal(close(segment.fd), 0);
+}
+
 static void test_syncs_when_a_write_is_old(void **state)
 {
     struct fixture *fixture = *state;
@@ -584,6 +605,7 @@ int main(void)
         TEST(test_a_new_segment_has_the_space_told),
         TEST(test_no_more_segments_stay_open_than_may),
         TEST(test_syncs_when_someone_waits),
+        TEST(test_zeroes_ahead_change_no_byte_of_the_file),
         TEST(test_syncs_when_a_write_is_old),
         TEST(test_a_sync_says_nothing_of_what_came_after_it_began),
         TEST(test_after_a_failed_write_none_is_carried_out_until_it_comes_again),
