@@ -168,8 +168,8 @@ def test_an_export_rescues_undecided_registers_in_a_cluster_with_transactions(cl
             a.call('register_put', *name, 'old')
         leave_undecided(nodes, disks, names)
         proxy = Proxy(a, splits=True)
-        done = tool(proxy, 'export', '--no-route', '--r', 'all', '--retry-seconds', '0', '--timeout-ms', '600',
-                    code=2)
+        done = tool(proxy, 'export', '--no-route', '--r', 'all', '--retry-seconds', '0',
+                    '--timeout-ms', '600', code=2)
         assert 'cannot be read now' in done.stderr and ': unsettled' in done.stderr, done
         assert done.stdout.count('register_version') == 2 + len(names)
         assert sum(params[0] == b'b' for params in proxy.heard('register_get')) == 1, 'it gives up at once'

@@ -174,6 +174,14 @@ static enum exit_code print_all(struct exporter *exporter)
     return TOOL_OK;
 }
 
+static enum exit_code report_unsettled(uint64_t count, bool incomplete)
+{
+    return tool_complain("the export %s be wrong about the %" PRIu64
+                         " %s named above; export again when 'shoal register get' can read %s",
+                         incomplete ? "may also" : "has all keys, but may", count,
+                         count == 1 ? "register" : "registers", count == 1 ? "it" : "them");
+}
+
 /* Says what is wrong with a file that is complete. */
 static enum exit_code judge(const struct exporter *exporter)
 {
@@ -193,13 +201,8 @@ static enum exit_code judge(const struct exporter *exporter)
         tool_complain("found no keys in the bucket '%s'; 'shoal export >FILE' exports all buckets",
                       arguments->positional[0]);
     }
-    if (exporter->unsettled > 0) {
-        return tool_complain("the export %s be wrong about the %" PRIu64
-                             " %s named above; export again when 'shoal register get' can read %s",
-                             incomplete ? "may also" : "has all keys, but may", exporter->unsettled,
-                             exporter->unsettled == 1 ? "register" : "registers",
-                             exporter->unsettled == 1 ? "it" : "them");
-    }
+    if (exporter->unsettled > 0)
+        return report_unsettled(exporter->unsettled, incomplete);
     if (incomplete)
         return TOOL_ERROR;
     return lacks_buckets || exporter->may_be_torn ? TOOL_INCOMPLETE : TOOL_OK;
