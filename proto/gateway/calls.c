@@ -186,7 +186,8 @@ uint64_t gateway_wake_us(const struct gateway *gateway)
     if (!TAILQ_EMPTY(&gateway->due) || !STAILQ_EMPTY(&gateway->refusals) ||
         redis_has_waiting_turns(gateway))
         return 0;
-    return MIN(budget_wake_us(gateway), STAILQ_EMPTY(&gateway->pauses)
-                                            ? UINT64_MAX
-                                            : STAILQ_FIRST(&gateway->pauses)->due_us);
+    const uint64_t wake_us = MIN(budget_wake_us(gateway), redis_claims_wake_us(gateway));
+
+    return MIN(wake_us, STAILQ_EMPTY(&gateway->pauses) ? UINT64_MAX
+                                                       : STAILQ_FIRST(&gateway->pauses)->due_us);
 }

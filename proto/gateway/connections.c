@@ -305,6 +305,7 @@ void gateway_run(struct gateway *gateway)
         connection->is_due = false;
         attend(connection);
     }
+    redis_claims_run(gateway);
     while ((connection = budget_victim(gateway)))
         evict(connection);
 }

@@ -98,6 +98,9 @@ struct gateway_connection *budget_victim(const struct gateway *gateway);
 /* Whether any Redis scripts wait for the next round of the event loop (redis/turn.c). */
 bool redis_has_waiting_turns(const struct gateway *gateway);
 void redis_turns_resume(struct gateway *gateway);
+/* Begins the Redis transactions that can go on, and tells when to do so again (redis/claims.c). */
+void redis_claims_run(struct gateway *gateway);
+uint64_t redis_claims_wake_us(const struct gateway *gateway);
 void redis_scripts_free(struct gateway *gateway);
 void calls_end_due(struct gateway *gateway);
 void calls_note_close(struct gateway_connection *connection);

@@ -2,7 +2,8 @@
 gateway_sources = files('budget.c', 'calls.c', 'connections.c', 'metrics.c', 'tenants.c', 'text.c')
 gateway_sources += files('redis/action.c', 'redis/commands.c', 'redis/connect.c', 'redis/keys.c',
   'redis/listing.c', 'redis/resp.c', 'redis/session.c', 'redis/transaction.c', 'redis/turn.c')
-gateway_sources += files('redis/refusals.c', 'redis/session_memory.c')
+gateway_sources += files('redis/claims.c', 'redis/joint.c', 'redis/order.c', 'redis/refusals.c',
+  'redis/session_memory.c', 'redis/step.c')
 gateway_sources += files('redis/script/api.c', 'redis/script/commands.c', 'redis/script/heap.c',
   'redis/script/run.c', 'redis/script/sandbox.c', 'redis/script/values.c')
 

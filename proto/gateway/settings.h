@@ -10,7 +10,7 @@ struct gateway_settings {
     const char *http, *redis; /* HOST:PORT to listen on */
     const char *redis_bucket; /* never NULL */
     bool redis_no_scripts;    /* EVAL, EVALSHA and SCRIPT are refused */
-    bool redis_non_atomic;    /* a transaction over several keys is accepted, and split by key */
+    bool redis_non_atomic;    /* order holds only for each key, and a large write is split by key */
     const char *hosts;        /* further names that HTTP clients may use, with commas between */
     const char *certificate_file, *key_file, *client_ca_file;
     bool insecure;           /* listen beyond loopback although the nodes ask for no tokens */

@@ -5,6 +5,8 @@
  * while requests fail, and no memory may stay behind. The linker replaces libshoal's requests. */
 #include "proto/base/memory.h"
 #include "proto/client/lib/reply.h"
+#include "proto/client/shoal_register.h"
+#include "proto/client/shoal_transaction.h"
 #include "proto/gateway/driver.h"
 #include "proto/gateway/io/watchdog.h"
 #include "proto/model/register_state.h"
@@ -96,6 +98,57 @@ static struct register_outcome apply(struct stored *stored,
     return outcome;
 }
 
+/* Returns the code with which a request for this register fails, or NULL. */
+static const char *refusal(struct stored *stored, const struct shoal_register_request *request,
+                           unsigned rarity)
+{
+    static const char *const faults[] = {"timeout", "overloaded", "too_large", "unavailable"};
+    const uint64_t fault = world.fails ? prng_next(&world.prng) % (24 * rarity) : UINT64_MAX;
+
+    must(request->options.ttl_ms <= TTL_MS_MAX || request->options.ttl_ms == SHOAL_TTL_KEEP);
+    world.incomparable |= !stored || request->value.size > VALUE_SIZE;
+    if (request->value.size > VALUE_SIZE)
+        return "too_large";
+    if (!stored || fault < ARRAY_SIZE(faults))
+        return stored ? faults[fault] : "memory_full";
+    stored->state.version += fault < 12; /* another writer */
+    return NULL;
+}
+
+static void pack_register(struct buffer *result, const struct stored *stored,
+                          struct register_outcome outcome, bool has_sum)
+{
+    pack_map(result, 3);
+    pack_entry_uint(result, "version", outcome.version);
+    pack_entry_uint(result, "expires_ms", stored->state.expires_ms);
+    pack_str(result, "value");
+    if (has_sum)
+        pack_int(result, outcome.sum);
+    else if (stored->state.has_value)
+        pack_bin(result, stored->state.value);
+    else
+        pack_nil(result);
+}
+
+static struct shoal_register_request write_of(const struct shoal_op *op)
+{
+    return (struct shoal_register_request){
+        .method = op->action == SHOAL_OP_PUT ? SHOAL_REGISTER_PUT : SHOAL_REGISTER_DELETE,
+        .bucket = op->bucket,
+        .key = op->key,
+        .value = op->value,
+        .options.ttl_ms = op->ttl_ms};
+}
+
+static bool condition_holds(const struct stored *stored, const struct shoal_op *op)
+{
+    const uint64_t version = stored->state.has_value ? stored->state.version : 0;
+
+    if (op->condition == SHOAL_IF_MATCH)
+        return version == op->version;
+    return op->condition == SHOAL_ALWAYS || (op->condition == SHOAL_IF_EXISTS) == (version > 0);
+}
+
 /* NOLINTBEGIN(*-reserved-identifier,readability-identifier-naming,cert-dcl*): the linker's names.
  */
 uint64_t __wrap_shoal_unix_ms(const struct shoal *shoal);
@@ -103,6 +156,13 @@ bool __wrap_shoal_next(struct shoal *shoal, struct shoal_reply *ret_reply);
 int __wrap_shoal_submit(struct shoal *shoal, const struct shoal_request *request,
                         const uint64_t *id);
 int __wrap_shoal_register_submit(struct shoal *shoal, const struct shoal_register_request *request,
+                                 const uint64_t *id);
+int __wrap_shoal_register_batch_submit(struct shoal *shoal,
+                                       const struct shoal_register_request *request,
+                                       const uint64_t *id);
+int __wrap_shoal_commit_submit(struct shoal *shoal, const struct shoal_commit_request *request,
+                               const uint64_t *id);
+int __wrap_shoal_snapshot_submit(struct shoal *shoal, const struct shoal_snapshot_request *request,
                                  const uint64_t *id);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -145,40 +205,81 @@ int __wrap_shoal_submit(struct shoal *shoal, const struct shoal_request *request
 int __wrap_shoal_register_submit(struct shoal *shoal, const struct shoal_register_request *request,
                                  const uint64_t *id)
 {
-    static const char *const faults[] = {"timeout", "overloaded", "too_large", "unavailable"};
-    const uint64_t fault = world.fails ? prng_next(&world.prng) % 24 : UINT64_MAX;
     CLEANUP(buffer_fini) struct buffer result = {0};
     struct stored *stored = find(request);
+    const char *code = refusal(stored, request, 1);
     struct register_outcome outcome;
 
     (void)shoal;
     (void)id;
-    must(request->options.ttl_ms <= TTL_MS_MAX || request->options.ttl_ms == SHOAL_TTL_KEEP);
     must(request->options.timeout_ms > 0);
-    world.incomparable |= !stored || request->value.size > VALUE_SIZE;
-    if (request->value.size > VALUE_SIZE)
-        return answer(request->tag, request->method, "too_large", bytes_of(NULL, 0));
-    if (!stored || fault < ARRAY_SIZE(faults))
-        return answer(request->tag, request->method, stored ? faults[fault] : "memory_full",
-                      bytes_of(NULL, 0));
-    stored->state.version += fault < 12; /* another writer */
+    if (code)
+        return answer(request->tag, request->method, code, bytes_of(NULL, 0));
     outcome = apply(stored, request);
     if (outcome.verdict != REGISTER_DONE) {
         return answer(request->tag, request->method,
                       outcome.verdict <= REGISTER_OUT_OF_BOUNDS ? "conflict" : "bad_request",
                       bytes_of(NULL, 0));
     }
-    pack_map(&result, 3);
-    pack_entry_uint(&result, "version", outcome.version);
-    pack_entry_uint(&result, "expires_ms", stored->state.expires_ms);
-    pack_str(&result, "value");
-    if (request->method == SHOAL_REGISTER_ADD)
-        pack_int(&result, outcome.sum);
-    else if (stored->state.has_value)
-        pack_bin(&result, stored->state.value);
-    else
-        pack_nil(&result);
+    pack_register(&result, stored, outcome, request->method == SHOAL_REGISTER_ADD);
     return answer(request->tag, request->method, NULL, buffer_bytes(&result));
+}
+
+int __wrap_shoal_register_batch_submit(struct shoal *shoal,
+                                       const struct shoal_register_request *request,
+                                       const uint64_t *id)
+{
+    return __wrap_shoal_register_submit(shoal, request, id);
+}
+
+int __wrap_shoal_commit_submit(struct shoal *shoal, const struct shoal_commit_request *request,
+                               const uint64_t *id)
+{
+    CLEANUP(buffer_fini) struct buffer result = {0};
+
+    (void)shoal;
+    (void)id;
+    must(request->timeout_ms > 0 && request->op_count > 0);
+    for (const struct shoal_op *op = request->ops; op < request->ops + request->op_count; op++) {
+        const struct shoal_register_request write = write_of(op);
+        struct stored *stored = find(&write);
+        const char *code = refusal(stored, &write, (unsigned)request->op_count);
+
+        if (code || !condition_holds(stored, op))
+            return answer(request->tag, SHOAL_REGISTER_COMMIT, code ? code : "conflict",
+                          bytes_of(NULL, 0));
+    }
+    for (const struct shoal_op *op = request->ops; op < request->ops + request->op_count; op++) {
+        const struct shoal_register_request write = write_of(op);
+
+        must(op->action == SHOAL_OP_CHECK || apply(find(&write), &write).verdict == REGISTER_DONE);
+    }
+    pack_map(&result, 0);
+    return answer(request->tag, SHOAL_REGISTER_COMMIT, NULL, buffer_bytes(&result));
+}
+
+int __wrap_shoal_snapshot_submit(struct shoal *shoal, const struct shoal_snapshot_request *request,
+                                 const uint64_t *id)
+{
+    CLEANUP(buffer_fini) struct buffer result = {0};
+
+    (void)shoal;
+    (void)id;
+    must(request->timeout_ms > 0 && request->name_count > 0);
+    pack_map(&result, 1);
+    pack_entry_array(&result, "results", (uint32_t)request->name_count);
+    for (size_t i = 0; i < request->name_count; i++) {
+        const struct shoal_register_request get = {.method = SHOAL_REGISTER_GET,
+                                                   .bucket = request->names[i].bucket,
+                                                   .key = request->names[i].key};
+        struct stored *stored = find(&get);
+        const char *code = refusal(stored, &get, (unsigned)request->name_count);
+
+        if (code)
+            return answer(request->tag, SHOAL_REGISTER_SNAPSHOT, code, bytes_of(NULL, 0));
+        pack_register(&result, stored, apply(stored, &get), false);
+    }
+    return answer(request->tag, SHOAL_REGISTER_SNAPSHOT, NULL, buffer_bytes(&result));
 }
 /* NOLINTEND(*-reserved-identifier,readability-identifier-naming,cert-dcl*) */
 

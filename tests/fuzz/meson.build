@@ -18,7 +18,8 @@ fuzzers = {
   'range': listing_dep,
   'redis': [gateway_dep, watchdog_dep,
     declare_dependency(link_args: '-Wl,--wrap=shoal_next,--wrap=shoal_submit,' +
-    '--wrap=shoal_register_submit,--wrap=shoal_unix_ms')],
+    '--wrap=shoal_register_submit,--wrap=shoal_register_batch_submit,' +
+    '--wrap=shoal_commit_submit,--wrap=shoal_snapshot_submit,--wrap=shoal_unix_ms')],
   'rows': tool_dep,
   'rpc': proto_dep,
   'scan': proto_dep,

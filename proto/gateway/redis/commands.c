@@ -7,7 +7,7 @@
 
 enum { LARGE_VALUE_SIZE = 64 << 10 };
 
-static bool check_key(struct redis_command *command, struct bytes key)
+bool redis_check_key(struct redis_command *command, struct bytes key)
 {
     if (key.size > 0 && key.size <= SHOAL_KEY_SIZE_MAX)
         return true;
@@ -33,7 +33,7 @@ static struct redis_step step_of(const struct redis_command *command, struct byt
 void redis_add_step(struct redis_command *command, const struct redis_action *action,
                     const struct bytes *key)
 {
-    if (key && !check_key(command, *key))
+    if (key && !redis_check_key(command, *key))
         return;
     command->only_step = step_of(command, key ? *key : bytes_of_string(""), action);
     command->steps = &command->only_step;
@@ -46,22 +46,27 @@ static void add_step(struct redis_command *command, const struct redis_action *a
 }
 
 /* The keys are arguments 1, 1 + stride, and so on. With a stride of 2, each is followed by its
- * value. */
-static void add_steps(struct redis_command *command, unsigned count, unsigned stride)
+ * value. With `tests_first`, all keys also get a step that tests whether they are absent. */
+static void add_steps(struct redis_command *command, unsigned count, unsigned stride,
+                      bool tests_first)
 {
+    static const struct redis_action test = {.answer = ANSWER_HELD, .conditions = IF_ABSENT};
+    const unsigned tests = tests_first ? count : 0, total = tests + count;
     struct redis_action action = command->spec->action;
 
     for (unsigned i = 0; i < count; i++) {
-        if (!check_key(command, command->arguments[1 + i * stride]))
+        if (!redis_check_key(command, command->arguments[1 + i * stride]))
             return;
     }
-    command->steps = count == 1 ? &command->only_step : mem_alloc(count * sizeof(*command->steps));
-    command->step_count = count;
-    redis_hold_bytes(command, (count - 1) * sizeof(*command->steps));
+    command->steps = total == 1 ? &command->only_step : mem_alloc(total * sizeof(*command->steps));
+    command->step_count = total;
+    redis_hold_bytes(command, (total - 1) * sizeof(*command->steps));
     for (unsigned i = 0; i < count; i++) {
         if (stride == 2)
             action.value = command->arguments[2 + i * stride];
-        command->steps[i] = step_of(command, command->arguments[1 + i * stride], &action);
+        if (tests_first)
+            command->steps[i] = step_of(command, command->arguments[1 + i * stride], &test);
+        command->steps[tests + i] = step_of(command, command->arguments[1 + i * stride], &action);
     }
 }
 
@@ -92,15 +97,40 @@ static bool read_time(struct redis_command *command, struct bytes text, int64_t 
 
 static void each_key(struct redis_command *command)
 {
-    add_steps(command, command->count - 1, 1);
+    add_steps(command, command->count - 1, 1, false);
+}
+
+static bool has_pairs(struct redis_command *command)
+{
+    if (command->count % 2 == 0) {
+        resp_error(&command->answer, "ERR wrong number of arguments for '%s' command",
+                   command->spec->name);
+    }
+    return command->count % 2 == 1;
 }
 
 static void each_pair(struct redis_command *command)
 {
-    if (command->count % 2 == 0)
-        resp_error(&command->answer, "ERR wrong number of arguments for 'mset' command");
-    else
-        add_steps(command, command->count / 2, 2);
+    if (has_pairs(command))
+        add_steps(command, command->count / 2, 2, false);
+}
+
+/* MSETNX. With a single key, however often that is named, it is a SETNX of the last value. */
+static void set_if_all_absent(struct redis_command *command)
+{
+    struct redis_action action = command->spec->action;
+
+    if (!has_pairs(command))
+        return;
+    for (unsigned i = 3; i < command->count; i += 2) {
+        if (!bytes_equal(command->arguments[i], command->arguments[1])) {
+            add_steps(command, command->count / 2, 2, true);
+            return;
+        }
+    }
+    action.conditions = IF_ABSENT;
+    action.value = command->arguments[command->count - 1];
+    add_step(command, &action);
 }
 
 static void delete_if_equal(struct redis_command *command)
@@ -293,6 +323,7 @@ static const struct redis_spec specs[] = {
     KEYS("setnx",        3, each_pair,       FIRST, SET,       HELD,      NEVER, IF_ABSENT,   0),
     KEYS("getset",       3, each_pair,       FIRST, SET,       OLD_VALUE, NEVER, 0,           0),
     KEYS("mset",        -3, each_pair,       FIRST, SET,       OK,        NEVER, 0,           0),
+    KEYS("msetnx",      -3, set_if_all_absent, ABSENT, SET,    HELD,      NEVER, 0,           0),
     KEYS("mget",        -2, each_key,        ARRAY, NONE,      OLD_VALUE, KEEP,  0,           0),
     KEYS("getex",       -2, set_or_getex,    FIRST, EXPIRY,    OLD_VALUE, KEEP,  IF_EXISTS,   0),
     KEYS("getdel",       2, each_key,        FIRST, DELETE,    OLD_VALUE, KEEP,  IF_EXISTS,   0),

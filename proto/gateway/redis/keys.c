@@ -38,6 +38,8 @@ void redis_keys_open(struct gateway *gateway)
         bytes_store64(gateway->redis->seed + 8, prng_next(&gateway->prng));
         TAILQ_INIT(&gateway->redis->line);
         TAILQ_INIT(&gateway->redis->script_line);
+        TAILQ_INIT(&gateway->redis->waiting_runs);
+        TAILQ_INIT(&gateway->redis->joints);
         resize(gateway->redis, 64);
     }
     gateway->redis->sessions++;
@@ -56,6 +58,7 @@ void redis_keys_close(struct gateway *gateway)
 
     if (--keys->sessions > 0)
         return;
+    redis_joints_free(keys);
     for (size_t i = 0; i < keys->chain_count; i++) {
         for (struct redis_key *key = LIST_FIRST(&keys->chains[i]), *next; key; key = next) {
             next = LIST_NEXT(key, in_table);
@@ -67,9 +70,29 @@ void redis_keys_close(struct gateway *gateway)
     mem_free(TAKE(gateway->redis));
 }
 
-static void line_up(struct redis_key *key, const struct redis_session *session)
+/* A read passes a claim, because it harms no transaction. */
+static bool is_claimed(const struct redis_key *key)
 {
-    key->urgent = session->load <= 2; /* one command, and its step */
+    const enum redis_plan plan = TAILQ_FIRST(&key->steps)->plan;
+
+    return key->claims > 0 && plan != PLAN_READ && plan != PLAN_WATCH;
+}
+
+void redis_keys_settle(struct redis_key *key)
+{
+    if (key->is_active)
+        return;
+    if (TAILQ_EMPTY(&key->steps)) {
+        if (key->users == 0)
+            key_free(key);
+        return;
+    }
+    if (is_claimed(key)) {
+        key->stalled = true;
+        return;
+    }
+    key->is_active = true;
+    key->urgent = TAILQ_FIRST(&key->steps)->root->session->load <= 2; /* a command, and its step */
     if (key->urgent)
         TAILQ_INSERT_HEAD(&key->keys->line, key, in_line);
     else
@@ -100,8 +123,21 @@ static struct redis_key *key_of(const struct redis_session *session, struct byte
     memcpy(key->name, name.data, name.size);
     TAILQ_INIT(&key->steps);
     LIST_INSERT_HEAD(&keys->chains[hash & (keys->chain_count - 1)], key, in_table);
-    line_up(key, session);
     return key;
+}
+
+struct redis_key *redis_keys_use(const struct redis_session *session, struct bytes name)
+{
+    struct redis_key *key = key_of(session, name);
+
+    key->users++;
+    return key;
+}
+
+void redis_keys_leave(struct redis_key *key)
+{
+    key->users--;
+    redis_keys_settle(key);
 }
 
 /* Returns the queued step before which a postponed script is inserted, or NULL for the end. It goes
@@ -120,7 +156,7 @@ static struct redis_step *first_later_script(const struct redis_step *step)
     return later;
 }
 
-void redis_keys_requeue(struct redis_step *step)
+void redis_keys_queue(struct redis_step *step)
 {
     struct redis_step *later;
 
@@ -130,15 +166,7 @@ void redis_keys_requeue(struct redis_step *step)
         TAILQ_INSERT_BEFORE(later, step, link);
     else
         TAILQ_INSERT_TAIL(&step->queue->steps, step, link);
-}
-
-void redis_keys_queue(struct redis_command *root, struct redis_step *step)
-{
-    step->root = root;
-    root->session->load++;
-    redis_keys_requeue(step);
-    redis_hold_bytes(root, sizeof(struct redis_key) + step->key.size);
-    redis_defer_answer(root);
+    redis_keys_settle(step->queue);
 }
 
 void redis_keys_drop(struct redis_step *step)
@@ -150,8 +178,16 @@ void redis_keys_drop(struct redis_step *step)
 
 void redis_keys_end_step(struct redis_step *step)
 {
+    struct redis_session *session = step->root->session;
+
     redis_keys_drop(step);
-    step->root->session->load--;
+    session->load--;
+    if (step->key.size > 0) {
+        session->has_result = true;
+        session->has_failure |= step->root->cluster_failed;
+    }
+    if (step->key.size > 0 && !step->in_backlog && --session->queued_steps == 0)
+        gateway_touch(session->connection); /* for its backlog */
     redis_continue(step->root);
 }
 
@@ -166,12 +202,9 @@ static void drop_hopeless(struct redis_key *key)
         const uint64_t queued_us = MAX(step->root->began_us, step->root->resumed_us);
 
         next = TAILQ_NEXT(step, link);
-        if (step->root->answer.size == 0 &&
-            key->keys->gateway->now_us >=
-                MAX(queued_us, answered_us) + gateway_timeout_us(key->keys->gateway)) {
-            redis_fail(step->root, "timeout", "the cluster has not answered earlier commands");
-            gateway_note_expired(step->root->session->connection);
-        }
+        if (key->keys->gateway->now_us >=
+            MAX(queued_us, answered_us) + gateway_timeout_us(key->keys->gateway))
+            redis_fail_expired(step->root);
         if (step->root->answer.size == 0)
             return;
         redis_keys_end_step(step);
@@ -187,10 +220,13 @@ void redis_keys_run(struct gateway *gateway)
     while ((key = TAILQ_FIRST(&keys->line)) && (key->urgent || keys->turn_count < TURNS_MAX)) {
         TAILQ_REMOVE(&keys->line, key, in_line);
         drop_hopeless(key);
-        if (TAILQ_EMPTY(&key->steps))
-            key_free(key);
-        else
+        key->keys->claims_due |= key->stalled;
+        key->stalled = false;
+        key->is_active = !TAILQ_EMPTY(&key->steps) && !is_claimed(key);
+        if (key->is_active)
             redis_turn_begin(key);
+        else
+            redis_keys_settle(key);
     }
 }
 
@@ -198,9 +234,8 @@ void redis_keys_end_turn(struct redis_key *key)
 {
     struct gateway *gateway = key->keys->gateway;
 
-    if (TAILQ_EMPTY(&key->steps))
-        key_free(key);
-    else
-        line_up(key, TAILQ_FIRST(&key->steps)->root->session);
+    key->keys->claims_due |= key->turn_writes && key->claims > 0;
+    key->is_active = key->turn_writes = false;
+    redis_keys_settle(key);
     redis_keys_run(gateway);
 }

@@ -28,11 +28,11 @@ static const struct {
                                                 "lacks, such as cjson"},
     [CAUSE_NO_SCRIPTS] = {"no_scripts", "this gateway was started with --redis-no-scripts"},
     [CAUSE_SEVERAL_KEYS] = {"several_keys",
-                            "a transaction over several keys would not be atomic. Libraries often "
-                            "send MULTI around independent writes; if yours does, start the "
-                            "gateway with --redis-non-atomic"},
+                            "it has more than 100 keys, or too many bytes, to be atomic. If your "
+                            "application does not need that, start the gateway with "
+                            "--redis-non-atomic"},
     [CAUSE_WATCHED_KEYS] = {"watched_keys",
-                            "WATCH takes one key, and its transaction may use no other"},
+                            "a connection may watch up to 100 keys, of one database"},
     [CAUSE_IN_TRANSACTION] = {"in_transaction", "a transaction cannot contain it"},
     [CAUSE_UNSUPPORTED] = {"unsupported", "the gateway cannot carry it out in this form"},
     [CAUSE_KEY_SIZE] = {"key_size", "the key is empty or too long"},
@@ -71,13 +71,11 @@ static bool read_name(struct bytes text, char ret_name[static REFUSAL_NAME_SIZE]
     return true;
 }
 
-static const char *name_of(const struct redis_session *session, enum redis_cause cause,
-                           struct bytes text, char room[static REFUSAL_NAME_SIZE])
+static const char *name_of(const struct redis_session *session, struct bytes text,
+                           char room[static REFUSAL_NAME_SIZE])
 {
     if (redis_lacks_token(session)) /* a stranger must not use up the rows */
         return OTHER;
-    if (cause == CAUSE_SEVERAL_KEYS || cause == CAUSE_WATCHED_KEYS)
-        return "multi"; /* the transaction is at fault, and not one of its commands */
     return read_name(text, room) ? room : OTHER;
 }
 
@@ -112,7 +110,7 @@ static void note(const struct redis_session *session, enum redis_cause cause, st
 {
     struct gateway *gateway = session->connection->gateway;
     char room[REFUSAL_NAME_SIZE];
-    const char *name = name_of(session, cause, text, room);
+    const char *name = name_of(session, text, room);
     struct redis_refusal *row;
 
     row = find_row(&gateway->redis_refusals, name, cause);

@@ -11,6 +11,9 @@ enum {
      * together. */
     WINDOW_SIZE = 8 << 20,
     FIRST_TYPICAL_SIZE = 256 << 10,
+    /* One turn of a connection copies about this much to its output. The memory of those answers
+     * can then be used for the next piece, so many that are ready together do not count twice. */
+    OUTPUT_PIECE_SIZE = 1 << 20,
     TOKENLESS_REQUEST_SIZE_MAX = 16 << 10, /* the limit before AUTH, if the nodes require tokens */
 };
 
@@ -168,6 +171,14 @@ void redis_fail(struct redis_command *command, const char *code, const char *mes
                  strcmp(word, "NOAUTH") == 0 ? "Authentication required." : message);
 }
 
+void redis_fail_expired(struct redis_command *command)
+{
+    if (command->answer.size > 0)
+        return;
+    redis_fail(command, "timeout", "the cluster has not answered earlier commands");
+    gateway_note_expired(command->session->connection);
+}
+
 /* Combines the answers of the command's steps. Returns false if one of them was dropped, because
  * all together were too large. */
 static bool write_steps(const struct redis_command *command, struct buffer *output)
@@ -176,6 +187,10 @@ static bool write_steps(const struct redis_command *command, struct buffer *outp
     const unsigned count = shape == SHAPE_FIRST ? 1 : command->step_count;
     int64_t held = 0;
 
+    if (shape == SHAPE_ABSENT && count > 1) {
+        resp_integer(output, redis_found_all_absent(command));
+        return true;
+    }
     if (shape == SHAPE_ARRAY)
         resp_array(output, count);
     for (const struct redis_step *step = command->steps; step < command->steps + count; step++) {
@@ -267,6 +282,10 @@ static void answer_ready(struct redis_session *session)
         const size_t start = connection->output.size;
         enum gateway_result result = GATEWAY_DONE;
 
+        if (start >= OUTPUT_PIECE_SIZE) {
+            gateway_touch(connection);
+            break;
+        }
         redis_write_answer(command, &connection->output);
         redis_refusals_note(command);
         if (connection->output.data[start] == '-') {
@@ -330,10 +349,10 @@ static bool is_barrier(const struct redis_command *command)
 {
     const struct redis_spec *spec = command->spec;
 
-    /* EXEC after WATCH is a barrier, because earlier commands may still show that the watched key
+    /* EXEC after WATCH is a barrier, because earlier commands may still show that a watched key
      * has changed. */
     return spec && ((spec->traits & REDIS_BARRIER) ||
-                    (spec->begin == redis_exec && command->session->watch.key.size > 0));
+                    (spec->begin == redis_exec && command->session->watch.count > 0));
 }
 
 static void begin(struct redis_command *command)
@@ -351,7 +370,7 @@ static void begin(struct redis_command *command)
     } else {
         command->spec->begin(expect_answer(command));
         for (unsigned i = 0; i < command->step_count && command->spec->begin != redis_exec; i++)
-            redis_keys_queue(command, &command->steps[i]);
+            redis_order_add(command, &command->steps[i]);
     }
 }
 
@@ -427,6 +446,13 @@ static bool is_busy(const struct redis_session *session)
            session->connection->held >= session->queued_size + 2 * (size_t)WINDOW_SIZE;
 }
 
+static void send_steps(struct redis_session *session)
+{
+    redis_resume(session);
+    redis_order_send(session);
+    redis_keys_run(session->connection->gateway);
+}
+
 static unsigned advance(struct gateway_connection *connection)
 {
     struct redis_session *session = connection->state;
@@ -439,6 +465,7 @@ static unsigned advance(struct gateway_connection *connection)
         session->typical_size = FIRST_TYPICAL_SIZE;
         TAILQ_INIT(&session->commands);
         TAILQ_INIT(&session->queued);
+        redis_order_open(session);
         redis_keys_open(connection->gateway);
     }
     for (answer_ready(session); !session->closing && parsed == PARSED_WHOLE;
@@ -451,8 +478,7 @@ static unsigned advance(struct gateway_connection *connection)
             parsed = parse(session, &input);
     }
     buffer_consume(&connection->input, connection->input.size - input.rest.size);
-    redis_resume(session);
-    redis_keys_run(connection->gateway);
+    send_steps(session);
     if (session->closing && session->load == 0)
         return GATEWAY_CLOSE;
     if (session->closing || parsed != PARSED_PART)
@@ -460,14 +486,14 @@ static unsigned advance(struct gateway_connection *connection)
     return (session->load > 0 ? GATEWAY_WORKING : 0) | (input.rest.size > 0 ? GATEWAY_PARTIAL : 0);
 }
 
-/* Runs after the client has left. Commands that have begun are still finished, so their postponed
- * steps must be resumed. */
+/* Runs after the client has left. Commands that have begun are still finished, so their waiting
+ * steps must be sent. */
 static void orphaned(struct gateway_connection *connection)
 {
     struct redis_session *session = connection->state;
     struct redis_command *command = TAILQ_FIRST(&session->commands), *next;
 
-    if (session->postponed == 0)
+    if (session->postponed == 0 && TAILQ_EMPTY(&session->backlog))
         return;
     for (; command->waiting == 0; command = next) { /* frees the memory of finished commands */
         next = TAILQ_NEXT(command, link);
@@ -475,8 +501,7 @@ static void orphaned(struct gateway_connection *connection)
         session->load--;
         redis_command_free(command);
     }
-    redis_resume(session);
-    redis_keys_run(connection->gateway);
+    send_steps(session);
 }
 
 static void end(struct gateway_connection *connection)
@@ -487,6 +512,7 @@ static void end(struct gateway_connection *connection)
         return;
     if (session->next)
         redis_command_free(session->next);
+    redis_order_close(session);
     redis_commands_free(&session->commands);
     redis_transaction_end(session);
     redis_listing_end(session);

@@ -7,8 +7,12 @@
  *     session.c          begins commands, and answers them in order
  *     commands.c         the table of commands; turns arguments into steps
  *     action.c           what a step does to its key
+ *     order.c            sends a connection's steps on in their order
  *     keys.c             queues the steps of each key
  *     turn.c             carries out the queued steps with requests to the key's register
+ *     claims.c           gathers steps for several keys into joint turns
+ *     joint.c            carries out a joint turn with a snapshot and a commit
+ *     step.c             what both kinds of turn do with a step
  *     session_memory.c   lets requests and answers wait for the memory budget
  *     transaction.c      WATCH, MULTI and EXEC
  *     refusals.c         logs and counts what the gateway cannot do
@@ -25,6 +29,7 @@ enum {
     REDIS_DATABASES = 16,
     /* Many clients send a whole pipeline before they read its first answer. */
     REDIS_OUTPUT_MAX = 128 << 20,
+    REDIS_JOINT_KEYS_MAX = 100, /* so many keys can be read and changed at one moment */
 };
 
 /* Clients choose commands and options by this version. */
@@ -43,7 +48,14 @@ enum redis_trait {
 };
 
 /* How the answers of a command's steps become one. */
-enum redis_shape { SHAPE_FIRST, SHAPE_ARRAY, SHAPE_COUNT };
+enum redis_shape {
+    SHAPE_FIRST,
+    SHAPE_ARRAY,
+    SHAPE_COUNT,
+    /* MSETNX. With several keys, the first half of its steps tests that they are absent. The second
+     * half sets them, but only if all those tests have held. */
+    SHAPE_ABSENT,
+};
 
 struct redis_spec {
     const char *name;
@@ -69,12 +81,15 @@ struct redis_step {
     bool taken;    /* the key's current turn includes this step */
     bool held;     /* its conditions held */
     bool saw_value;
+    bool in_backlog;     /* it is in its connection's backlog or run, and not in its key's queue */
+    uint8_t place;       /* the index of its key in its run, and then in its joint turn */
     bool refused;        /* it has been counted as a refusal */
     bool postponed;      /* it has left the queue until there is room for its answer */
     uint64_t give_up_us; /* when it stops retrying after conflicts; 0 until its first conflict */
     struct buffer answer;
 };
 
+TAILQ_HEAD(redis_steps, redis_step);
 TAILQ_HEAD(redis_commands, redis_command);
 
 struct redis_command {
@@ -93,7 +108,11 @@ struct redis_command {
     enum redis_cause cause; /* of the refusal in `answer` */
     bool cluster_failed;
     bool wrote, may_have_written;
-    bool aborted;                 /* EXEC: the watched key has changed */
+    bool apart;          /* it shares no transaction with other commands */
+    bool by_key;         /* each of its keys is served by itself */
+    unsigned piece_keys; /* how many keys one of its pieces may have; 0: as many as possible */
+    bool vetoed;         /* the MSETNX that is being applied has found a key that exists */
+    bool aborted;        /* EXEC: a watched key has changed */
     struct redis_commands queued; /* EXEC: the commands of its transaction */
     unsigned refused;             /* EXEC: commands that got QUEUED, but are not in `queued` */
     bool in_lockstep;             /* all earlier answers had been sent when it arrived */
@@ -105,9 +124,12 @@ struct redis_command {
 };
 
 struct redis_watch {
-    struct buffer key; /* empty: there is none */
-    unsigned database;
-    uint64_t version;
+    struct redis_watched {
+        struct buffer key;
+        uint64_t version;
+        bool is_read; /* EXEC is aborted unless WATCH has read the version */
+    } *keys;
+    unsigned count, database;
     bool broken; /* EXEC will be aborted */
 };
 
@@ -125,6 +147,18 @@ struct redis_session {
     unsigned postponed; /* how many of its steps are postponed */
     bool blocked, closing;
 
+    /* These belong to order.c. */
+    struct redis_steps backlog; /* steps that wait for earlier ones */
+    struct redis_run *run;      /* the run that is under way, or NULL */
+    unsigned queued_steps;      /* how many steps with a key have gone to their queues */
+    struct buffer busy_key;     /* the key of those steps; empty if they may have several */
+    unsigned credit;
+    bool lost; /* its last run that could have a conflict has had one */
+    /* Whether steps have ended since it last had nothing under way, whether the cluster has failed
+     * one of them, and how often in a row that has happened. */
+    bool has_result, has_failure;
+    unsigned failures;
+
     uint64_t id;
     unsigned database;
     bool resp3;
@@ -136,7 +170,6 @@ struct redis_session {
     struct buffer refusal;  /* the first such refusal, with which EXEC will answer */
     struct redis_commands queued;
     size_t queued_size;
-    struct bytes queued_key; /* the first key that `queued` uses */
     struct redis_watch watch;
 
     /* The largest size that a recent script of this session has answered and written. It predicts
@@ -175,25 +208,37 @@ void redis_continue(struct redis_command *command);
  * redis_fail makes such an error the command's answer, unless the command has an answer already. */
 const char *redis_error_code(const char *code, bool has_token);
 void redis_fail(struct redis_command *command, const char *code, const char *message);
+/* Fails a command that has waited in the gateway for a whole timeout. */
+void redis_fail_expired(struct redis_command *command);
 struct bytes redis_bucket(const struct redis_session *session, unsigned database,
                           char room[static SHOAL_BUCKET_SIZE_MAX + 1]);
 
 /* commands.c */
 const struct redis_spec *redis_find(struct bytes name);
 void redis_refuse_unknown(struct redis_command *command);
+/* Refuses the command, and returns false, if the key is empty or too long. */
+bool redis_check_key(struct redis_command *command, struct bytes key);
 /* Gives the command a single step. `key` is NULL for a command without a key. If the key is empty
  * or too long, the command gets an error instead. */
 void redis_add_step(struct redis_command *command, const struct redis_action *action,
                     const struct bytes *key);
 
+/* order.c */
+void redis_order_open(struct redis_session *session);
+void redis_order_close(struct redis_session *session);
+void redis_order_add(struct redis_command *root, struct redis_step *step);
+void redis_order_send(struct redis_session *session); /* sends on the steps whose time has come */
+
+/* step.c. Whether the tests of an MSETNX with several keys have all held. */
+bool redis_found_all_absent(const struct redis_command *command);
+
 /* keys.c; sessions share the queues. */
 void redis_keys_open(struct gateway *gateway);
 void redis_keys_close(struct gateway *gateway);
 /* A command's steps for one key must be queued without others between them. */
-void redis_keys_queue(struct redis_command *root, struct redis_step *step);
-void redis_keys_requeue(struct redis_step *step); /* queues a postponed step again */
-void redis_keys_run(struct gateway *gateway);     /* begins the work on what was queued */
-void redis_keys_drop(struct redis_step *step);    /* takes the step out of its key's queue */
+void redis_keys_queue(struct redis_step *step);
+void redis_keys_run(struct gateway *gateway);  /* begins the work on what was queued */
+void redis_keys_drop(struct redis_step *step); /* takes the step out of its key's queue */
 
 /* session_memory.c. If one of these returns false, the connection gets a turn when memory has been
  * freed. */

@@ -6,7 +6,8 @@
  * The size of an answer is known only when the key has been read. If there is no room then, the
  * step is postponed: it leaves its key's queue before it has done anything, and so do the later
  * steps of its connection for that key. The connection begins no new commands, and queues those
- * steps again, in the order of their commands, as it gets room for them. */
+ * steps again, in the order of their commands, as it gets room for them. A postponed step of a
+ * joint turn stays at the front of its connection's backlog instead. */
 #include "proto/gateway/redis/keys.h"
 #include "proto/gateway/redis/script/script.h"
 
@@ -105,7 +106,8 @@ static void requeue_steps(struct redis_command *command)
             continue;
         step->postponed = false;
         command->session->postponed--;
-        redis_keys_requeue(step);
+        if (!step->in_backlog)
+            redis_keys_queue(step);
     }
 }
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * WATCH reads the register's version. EXEC queues the steps of all its commands at once, so that a
- * single turn of their key carries them out. After WATCH, a guard step goes before them and
- * compares the version.
+ * WATCH reads the versions of its registers. EXEC sends the steps of all its commands at once, so
+ * that a single turn carries them out: that of their key, or a joint one. After WATCH, a guard step
+ * for each watched key goes before them and compares the version.
  *
  * A command that cannot be part of the transaction gets an error in place of QUEUED, because that
  * is where all clients look for one. So a command is parsed as soon as it is queued. The one
@@ -12,52 +12,111 @@
 
 enum { TRANSACTION_SIZE_MAX = 32 << 20, REFUSED_MAX = 1 << 16 };
 
+static size_t size_of(const struct redis_watched *watched)
+{
+    return sizeof(*watched) + watched->key.size;
+}
+
 static void forget_watch(struct redis_session *session)
 {
-    buffer_fini(&session->watch.key);
+    for (unsigned i = 0; i < session->watch.count; i++) {
+        session->connection->held -= size_of(&session->watch.keys[i]);
+        buffer_fini(&session->watch.keys[i].key);
+    }
+    mem_free(session->watch.keys);
     session->watch = (struct redis_watch){0};
 }
 
-static bool is_watched(const struct redis_session *session, struct bytes key)
+static struct redis_watched *find_watched(const struct redis_session *session, struct bytes key)
 {
-    return session->watch.database == session->database &&
-           bytes_equal(buffer_bytes(&session->watch.key), key);
+    const struct redis_watch *watch = &session->watch;
+
+    for (unsigned i = 0; i < watch->count && watch->database == session->database; i++) {
+        if (bytes_equal(buffer_bytes(&watch->keys[i].key), key))
+            return &watch->keys[i];
+    }
+    return NULL;
 }
 
-void redis_watch(struct redis_command *command)
+static bool add_watched(struct redis_command *command, struct bytes key)
 {
     struct redis_session *session = command->session;
-    const bool is_first = session->watch.key.size == 0;
+    struct redis_watch *watch = &session->watch;
+
+    if (find_watched(session, key))
+        return true;
+    if (watch->count > 0 && watch->database != session->database) {
+        redis_refuse(command, CAUSE_WATCHED_KEYS,
+                     "UNSUPPORTED all watched keys must be in one database");
+        return false;
+    }
+    if (watch->count == REDIS_JOINT_KEYS_MAX) {
+        redis_refuse(command, CAUSE_WATCHED_KEYS, "LIMIT a connection may watch at most %d keys",
+                     REDIS_JOINT_KEYS_MAX);
+        return false;
+    }
+    watch->database = session->database;
+    watch->keys = mem_resize(watch->keys, watch->count + 1, sizeof(*watch->keys));
+    watch->keys[watch->count] = (struct redis_watched){0};
+    buffer_append(&watch->keys[watch->count].key, key.data, key.size);
+    session->connection->held += size_of(&watch->keys[watch->count++]);
+    return true;
+}
+
+/* Gives the command one step for each watched key from `first` on. The steps have their own copies
+ * of the keys, because the watch may end before them. */
+static void add_steps(struct redis_command *command, unsigned first, enum redis_plan plan)
+{
+    const struct redis_watch *watch = &command->session->watch;
+    size_t size = (watch->count - first) * sizeof(*command->steps);
+    uint8_t *room;
+
+    for (unsigned i = first; i < watch->count; i++)
+        size += watch->keys[i].key.size;
+    command->steps = mem_alloc(size);
+    command->step_count = watch->count - first;
+    redis_hold_bytes(command, size);
+    room = (uint8_t *)(command->steps + command->step_count);
+    for (unsigned i = first; i < watch->count; i++) {
+        command->steps[i - first] =
+            (struct redis_step){.command = command,
+                                .key = bytes_copy_to(&room, buffer_bytes(&watch->keys[i].key)),
+                                .action = {.number = (int64_t)watch->keys[i].version},
+                                .plan = plan,
+                                .is_guard = plan != PLAN_WATCH};
+    }
+}
+
+/* The keys need not be read at one moment, because EXEC checks that none has changed since. */
+void redis_watch(struct redis_command *command)
+{
+    struct redis_watch *watch = &command->session->watch;
+    const unsigned first = watch->count;
 
     for (unsigned i = 1; i < command->count; i++) {
-        if (is_first ? !bytes_equal(command->arguments[1], command->arguments[i])
-                     : !is_watched(session, command->arguments[i])) {
-            redis_refuse(command, CAUSE_WATCHED_KEYS,
-                         "UNSUPPORTED the Shoal gateway can watch only one key at a time");
-            session->watch.broken = true;
+        if (!redis_check_key(command, command->arguments[i]) ||
+            !add_watched(command, command->arguments[i])) {
+            watch->broken = true;
             return;
         }
     }
-    if (!is_first || session->watch.broken) {
+    command->by_key = true;
+    if (watch->count == first || watch->broken)
         resp_status(&command->answer, "OK");
-        return;
-    }
-    session->watch.broken = true; /* until the read has succeeded */
-    redis_add_step(command, &(struct redis_action){.answer = ANSWER_OK}, &command->arguments[1]);
-    if (command->step_count > 0)
-        command->steps[0].plan = PLAN_WATCH;
+    else
+        add_steps(command, first, PLAN_WATCH);
 }
 
 void redis_watch_note(const struct redis_step *step, uint64_t version)
 {
     struct redis_session *session = step->root->session;
-    struct redis_watch *watch = &session->watch;
+    struct redis_watched *watched = find_watched(session, step->key);
 
-    if (step->plan == PLAN_WATCH) {
-        *watch = (struct redis_watch){.database = session->database, .version = version};
-        buffer_append(&watch->key, step->key.data, step->key.size);
-    } else if (watch->version == 0 && step->saw_value && is_watched(session, step->key)) {
-        watch->broken = true; /* after a delete, the version would be 0 again */
+    if (watched && step->plan == PLAN_WATCH) {
+        watched->version = version;
+        watched->is_read = true;
+    } else if (watched && watched->version == 0 && step->saw_value) {
+        session->watch.broken = true; /* after a delete, the version would be 0 again */
     }
 }
 
@@ -82,31 +141,6 @@ static bool keep_out(struct redis_command *command, enum redis_cause cause, cons
     return false;
 }
 
-static bool check_keys(struct redis_command *command)
-{
-    struct redis_session *session = command->session;
-    struct gateway *gateway = session->connection->gateway;
-
-    for (unsigned i = 0; i < command->step_count; i++) {
-        const struct bytes key = command->steps[i].key;
-
-        if (key.size == 0)
-            continue;
-        if (session->queued_key.size == 0)
-            session->queued_key = key;
-        if (session->watch.key.size > 0 && !is_watched(session, key)) {
-            return keep_out(command, CAUSE_WATCHED_KEYS,
-                            "UNSUPPORTED after WATCH, a transaction may use only the watched key");
-        }
-        if (!bytes_equal(key, session->queued_key) && !gateway->settings->redis_non_atomic) {
-            return keep_out(command, CAUSE_SEVERAL_KEYS,
-                            "UNSUPPORTED a transaction over several keys would not be atomic; "
-                            "`shoal gateway --redis-non-atomic` accepts it");
-        }
-    }
-    return true;
-}
-
 /* Parses a command, and returns whether it may join the transaction. If it may not, its answer is
  * the refusal. */
 static bool admit(struct redis_command *command)
@@ -122,7 +156,7 @@ static bool admit(struct redis_command *command)
         return keep_out(command, CAUSE_LIMIT,
                         "LIMIT a transaction may take at most 32 MiB of memory");
     }
-    return check_keys(command);
+    return true;
 }
 
 /* phpredis throws at once for our own refusals, so its caller never sends EXEC or DISCARD. The
@@ -145,14 +179,12 @@ void redis_transaction_refuse(struct redis_session *session, struct buffer *answ
 void redis_transaction_add(struct redis_command *command, struct buffer *answer)
 {
     struct redis_session *session = command->session;
-    const struct bytes queued_key = session->queued_key;
     const bool joins = admit(command);
 
     redis_refusals_note(command);
     if (!joins) {
         buffer_append(answer, command->answer.data, command->answer.size);
         redis_transaction_refuse(session, answer);
-        session->queued_key = queued_key;
         redis_command_free(command);
         return;
     }
@@ -168,7 +200,6 @@ void redis_transaction_end(struct redis_session *session)
     session->refused = 0;
     buffer_fini(&session->refusal);
     session->queued_size = 0;
-    session->queued_key = bytes_of(NULL, 0);
     forget_watch(session);
 }
 
@@ -186,7 +217,7 @@ void redis_discard(struct redis_command *command)
 static enum redis_plan plan_of(const struct redis_command *exec)
 {
     const struct redis_command *command;
-    bool only_reads = exec->session->watch.key.size == 0;
+    bool only_reads = exec->session->watch.count == 0;
 
     TAILQ_FOREACH(command, &exec->queued, link)
     {
@@ -196,21 +227,6 @@ static enum redis_plan plan_of(const struct redis_command *exec)
     return only_reads ? PLAN_READ : PLAN_MODIFY;
 }
 
-static void queue_guard(struct redis_command *exec)
-{
-    const struct redis_watch *watch = &exec->session->watch;
-    struct redis_step *guard = mem_alloc(sizeof(*guard) + watch->key.size);
-    uint8_t *room = (uint8_t *)(guard + 1);
-
-    *guard = (struct redis_step){.key = bytes_copy_to(&room, buffer_bytes(&watch->key)),
-                                 .action = {.number = (int64_t)watch->version},
-                                 .plan = PLAN_MODIFY,
-                                 .is_guard = true};
-    exec->steps = guard;
-    exec->step_count = 1;
-    redis_keys_queue(exec, guard);
-}
-
 static void run(struct redis_command *exec)
 {
     struct redis_session *session = exec->session;
@@ -218,15 +234,19 @@ static void run(struct redis_command *exec)
     struct redis_command *command;
 
     exec->aborted = session->watch.broken;
+    for (unsigned i = 0; i < session->watch.count; i++)
+        exec->aborted |= !session->watch.keys[i].is_read;
     if (exec->aborted)
         return;
-    if (session->watch.key.size > 0)
-        queue_guard(exec);
+    if (session->watch.count > 0)
+        add_steps(exec, 0, PLAN_MODIFY);
+    for (unsigned i = 0; i < exec->step_count; i++)
+        redis_order_add(exec, &exec->steps[i]);
     TAILQ_FOREACH(command, &exec->queued, link)
     {
         for (unsigned i = 0; i < command->step_count; i++) {
             command->steps[i].plan = plan;
-            redis_keys_queue(exec, &command->steps[i]);
+            redis_order_add(exec, &command->steps[i]);
         }
     }
 }
@@ -254,7 +274,7 @@ void redis_exec(struct redis_command *command)
         abort_transaction(command);
     } else if (session->refused > 0) {
         buffer_append(&command->answer, session->refusal.data, session->refusal.size);
-    } else if (session->watch.key.size > 0 && session->watch.database != session->database) {
+    } else if (session->watch.count > 0 && session->watch.database != session->database) {
         resp_error(
             &command->answer,
             "EXECABORT Transaction discarded because the watched key is in another database");

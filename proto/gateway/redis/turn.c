@@ -15,14 +15,11 @@
 #include "proto/gateway/driver.h"
 #include "proto/gateway/redis/keys.h"
 #include "proto/gateway/redis/script/script.h"
-#include "proto/wire/rpc.h"
 
 enum {
     /* A turn looks at this many steps, and at the rest of the last one's command. */
     TURN_STEPS_MAX = 1024,
     MIXING_LOAD = 8,
-    SHORT_VALUE_SIZE = 256, /* answers with a value up to this size need no check of the budget */
-    WRITE_COPIES = 2,       /* the value as it was read, and as it is changed */
 };
 
 /* An add must keep its result within this bound. Then none of the intermediate sums of its turn's
@@ -37,8 +34,7 @@ struct redis_turn {
     unsigned taken;                       /* how many steps it has taken */
     enum redis_plan plan;
     bool several_commands;
-    bool in_doubt; /* an attempt of its write may have been applied */
-    uint64_t deadline_us;
+    struct redis_attempts attempts;
     uint64_t version; /* the version that it has read */
     /* The connection whose `held` includes `copies_size` while the turn writes, or NULL. */
     struct gateway_connection *payer;
@@ -46,7 +42,7 @@ struct redis_turn {
     uint64_t script_us; /* the time that the current command's scripts have taken */
     struct gateway_call call;
     struct shoal_register_request request;
-    struct shoal_reply read, failure;
+    struct shoal_reply read;
     struct redis_state state;
 };
 
@@ -70,8 +66,8 @@ static struct redis_turn *turn_new(struct redis_key *key)
 static void turn_retire(struct redis_keys *keys, struct redis_turn *turn)
 {
     shoal_reply_fini(&turn->read);
-    if (turn->failure.failed)
-        shoal_reply_fini(&turn->failure);
+    if (turn->attempts.failure.failed)
+        shoal_reply_fini(&turn->attempts.failure);
     buffer_fini(&turn->state.room);
     LIST_REMOVE(turn, link);
     LIST_INSERT_HEAD(&keys->spare_turns, turn, link);
@@ -86,16 +82,6 @@ void redis_turns_free(struct redis_keys *keys)
         next = LIST_NEXT(turn, link);
         mem_free(turn);
     }
-}
-
-static uint64_t now_us_of(const struct redis_turn *turn)
-{
-    return turn->key->keys->gateway->now_us;
-}
-
-static uint64_t timeout_us_of(const struct redis_turn *turn)
-{
-    return gateway_timeout_us(turn->key->keys->gateway);
 }
 
 /* --- choosing steps --- */
@@ -161,8 +147,7 @@ static void take_steps(struct redis_turn *turn)
         if (step->action.answer == ANSWER_SCRIPT && !turn->script_session)
             turn->script_session = session;
         turn->several_commands |= step->root != leader->root;
-        needs_clock |= step->action.expiry == EXPIRY_AT || step->action.answer == ANSWER_EXPIRY ||
-                       step->action.answer == ANSWER_SCRIPT;
+        needs_clock |= redis_step_needs_clock(step);
         if (step->plan != turn->plan)
             turn->plan = PLAN_MODIFY;
     }
@@ -198,32 +183,7 @@ static void apply_step(struct redis_turn *turn, struct redis_step *step)
     struct redis_command *root = step->root;
     size_t size = turn->read.result.size;
 
-    root->answer_size -= step->answer.size;
-    root->session->connection->held -= step->answer.size;
-    buffer_clear(&step->answer);
-    step->saw_value = turn->state.exists;
-    if (step->is_guard)
-        root->aborted = turn->state.changed || turn->version != (uint64_t)step->action.number;
-    if (root->aborted && step->key.size > 0)
-        return;
-    /* An MGET can name one large key many thousand times. An answer beyond the limit would be
-     * dropped anyway, so it is not built. */
-    if (step->action.change == CHANGE_NONE && step->action.answer == ANSWER_OLD_VALUE &&
-        root->answer_size + turn->state.value.size > gateway_answer_max(turn->key->keys->gateway))
-        return;
-    if (step->action.answer == ANSWER_SCRIPT) {
-        step->held = script_apply(step, &turn->state, &turn->script_us);
-    } else {
-        step->held = redis_apply(&step->action, &turn->state, root->session->resp3, &step->answer);
-        if (turn->state.cause != CAUSE_NONE)
-            redis_refusals_note_step(step, turn->state.cause, step->command->arguments[0]);
-    }
-    step->saw_value |= turn->state.exists;
-    if (root->answer_size + step->answer.size > gateway_answer_max(turn->key->keys->gateway) ||
-        root->session->connection->gone)
-        buffer_fini(&step->answer);
-    root->answer_size += step->answer.size;
-    redis_use_room(root, step->answer.size);
+    redis_step_apply(step, &turn->state, turn->version, &turn->script_us);
     size = step->action.answer == ANSWER_SCRIPT ? MAX(size, turn->state.value.size) : size;
     if (turn->state.changed && size > SHORT_VALUE_SIZE && !turn->payer) {
         turn->payer = root->session->connection;
@@ -255,19 +215,14 @@ static bool command_fits(const struct redis_turn *turn, const struct redis_step 
     return redis_answer_fits(first->root, size);
 }
 
-/* Whether the command that begins with `first` must be postponed, for lack of memory or of time for
- * scripts. A script can make a long answer from a short value, so its memory is predicted from the
- * connection's recent scripts. */
+/* Whether the command that begins with `first` must be postponed. */
 static bool must_wait(const struct redis_turn *turn, const struct redis_step *first)
 {
-    const struct redis_session *session = first->root->session;
-
     for (const struct redis_step *step = first; step && step->root == first->root;
          step = TAILQ_NEXT(step, link)) {
         if (step->action.answer != ANSWER_SCRIPT)
             continue;
-        if (script_must_wait(session) || (session->script_size > SHORT_VALUE_SIZE &&
-                                          !redis_answer_fits(first->root, session->script_size)))
+        if (redis_script_must_wait(first->root))
             return true;
         break;
     }
@@ -323,27 +278,14 @@ enum ending { END_DONE, END_FAILED, END_LOST, END_SPLIT };
 
 static void end_taken(struct redis_turn *turn, struct redis_step *step, enum ending ending)
 {
-    const uint64_t now_us = now_us_of(turn);
-    const bool writes = step->action.change != CHANGE_NONE;
-    struct redis_command *root = step->root;
-
     step->taken = false;
     step->alone |= ending == END_SPLIT;
-    if (ending == END_LOST && step->give_up_us == 0)
-        step->give_up_us = now_us + timeout_us_of(turn);
-    if (ending == END_SPLIT || (ending == END_LOST && now_us < step->give_up_us))
+    if (ending == END_SPLIT || (ending == END_LOST && redis_step_tries_again(step)))
         return;
-    if (ending == END_DONE) {
-        root->wrote |= writes && step->held && !root->aborted;
-        redis_watch_note(step, turn->version);
-    } else if (ending == END_LOST) {
-        redis_fail(root, "conflict",
-                   "other writers kept changing the key; send the commands for such a busy key to "
-                   "one gateway");
-    } else {
-        root->may_have_written |= writes && turn->in_doubt;
-        redis_fail(root, turn->failure.code, turn->failure.message);
-    }
+    if (ending == END_DONE)
+        redis_step_succeed(step, turn->version);
+    else if (ending == END_FAILED)
+        redis_step_fail(step, &turn->attempts);
     redis_keys_end_step(step);
 }
 
@@ -370,7 +312,6 @@ static void end_turn(struct redis_turn *turn, enum ending ending)
 
 static void submit(struct redis_turn *turn)
 {
-    const uint64_t now_us = now_us_of(turn);
     char bucket[SHOAL_BUCKET_SIZE_MAX + 1];
     struct shoal_register_request request = turn->request;
     /* For steps without a key, a ping replaces the read. It tests the token and tells the time. */
@@ -380,7 +321,8 @@ static void submit(struct redis_turn *turn)
 
     request.bucket = shoal_view(name.data, name.size);
     request.key = shoal_view(turn->key->name, turn->key->name_size);
-    request.options.timeout_ms = (uint32_t)((turn->deadline_us - now_us + 999) / 1000);
+    request.options.timeout_ms = redis_attempts_ms_left(&turn->attempts, turn->key->keys->gateway);
+    memcpy(request.options.retry_of, turn->attempts.id, SHOAL_REQUEST_ID_SIZE);
     if (turn->key->name_size > 0)
         GATEWAY_SUBMIT(&turn->call, shoal_register_submit, &request);
     else
@@ -390,25 +332,17 @@ static void submit(struct redis_turn *turn)
 static void ask(struct redis_turn *turn, struct shoal_register_request request)
 {
     turn->request = request;
-    turn->in_doubt = false;
-    turn->deadline_us = now_us_of(turn) + timeout_us_of(turn);
+    redis_attempts_begin(&turn->attempts, turn->key->keys->gateway);
     submit(turn);
-}
-
-static uint64_t ttl_until(const struct redis_state *state, uint64_t at_ms)
-{
-    return MIN(MAX(at_ms, state->now_ms) - state->now_ms, TTL_MS_MAX);
 }
 
 static void write_state(struct redis_turn *turn, enum shoal_condition condition)
 {
     const struct redis_state *state = &turn->state;
-    const bool keeps_expiry = state->expires_ms && !state->expiry_set;
-    struct shoal_register_request request = {
-        .method = SHOAL_REGISTER_PUT,
-        .options = {.condition = condition,
-                    .version = turn->version,
-                    .ttl_ms = keeps_expiry ? SHOAL_TTL_KEEP : ttl_until(state, state->expires_ms)}};
+    struct shoal_register_request request = {.method = SHOAL_REGISTER_PUT,
+                                             .options = {.condition = condition,
+                                                         .version = turn->version,
+                                                         .ttl_ms = redis_ttl_to_store(state)}};
 
     if (!state->exists) {
         request.method = SHOAL_REGISTER_DELETE;
@@ -518,32 +452,15 @@ static void take_conflict(struct redis_turn *turn)
     end_turn(turn, END_DONE);
 }
 
-/* A write that may have been applied is repeated under its id until its timeout has passed. A
- * repeat may reveal its outcome. If none does, no attempt can begin any more after the timeout, so
- * none can overtake the key's later commands. */
 static void take_failure(struct redis_turn *turn, struct shoal_reply *reply)
 {
     const bool writes = turn->request.method != SHOAL_REGISTER_GET;
-    /* An `overloaded` in the first half of the timeout comes from a limit that may soon be lifted,
-     * so it is retried. A later one means that the request has timed out in a queue. */
-    const bool may_pass = strcmp(reply->code, "overloaded") == 0 &&
-                          now_us_of(turn) + timeout_us_of(turn) / 2 < turn->deadline_us &&
-                          !gateway_call_is_unwanted((uintptr_t)&turn->call);
     /* One command must not fail the others, for example with a value that is too large. So the
      * commands of such a turn are repeated one by one. */
     const bool splits = writes && turn->several_commands &&
                         strcmp(redis_error_code(reply->code, true), "UNAVAILABLE") != 0;
 
-    if (writes && reply->may_apply != 0 && !turn->in_doubt) {
-        turn->in_doubt = true;
-        memcpy(turn->request.options.retry_of, reply->request_id, SHOAL_REQUEST_ID_SIZE);
-    }
-    shoal_reply_fini(&turn->failure);
-    turn->failure = *reply;
-    *reply = (struct shoal_reply){0};
-    if (turn->in_doubt || may_pass)
-        gateway_pause(&turn->call);
-    else
+    if (!redis_attempts_go_on(&turn->attempts, &turn->call, writes, reply))
         end_turn(turn, splits ? END_SPLIT : END_FAILED);
 }
 
@@ -551,13 +468,13 @@ static void call_done(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct redis_turn *turn = CONTAINER_OF(call, struct redis_turn, call);
 
-    if (!reply && now_us_of(turn) < turn->deadline_us)
+    if (!reply && turn->key->keys->gateway->now_us < turn->attempts.deadline_us)
         submit(turn);
     else if (!reply)
         end_turn(turn, END_FAILED);
     else if (turn->plan == PLAN_ADD && (!reply->failed || strcmp(reply->code, "conflict") == 0 ||
                                         (strcmp(reply->code, "bad_request") == 0 &&
-                                         reply->may_apply == 0 && !turn->in_doubt)))
+                                         reply->may_apply == 0 && !turn->attempts.in_doubt)))
         take_sum(turn, reply);
     else if (reply->failed && strcmp(reply->code, "conflict") == 0)
         take_conflict(turn);
@@ -575,6 +492,7 @@ void redis_turn_begin(struct redis_key *key)
 
     turn->call.done = call_done;
     take_steps(turn);
+    key->turn_writes = turn->plan != PLAN_READ && turn->plan != PLAN_WATCH;
     if (turn->plan == PLAN_READ || turn->plan == PLAN_WATCH || turn->plan == PLAN_MODIFY) {
         ask(turn, (struct shoal_register_request){.method = SHOAL_REGISTER_GET});
     } else if (turn->plan == PLAN_ADD) {

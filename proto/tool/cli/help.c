@@ -139,7 +139,7 @@ const struct flag help_flags[] = {
     {"redis-bucket", FLAG_NAME, ARGUMENT(gateway.redis_bucket), 0, 0, 0, "BUCKET",
      "the bucket whose registers are the Redis keys (redis)"},
     {"redis-non-atomic", FLAG_ON, ARGUMENT(gateway.redis_non_atomic), 0, 0, 0, NULL,
-     "accept transactions over several keys, which are not atomic"},
+     "keep order only per key, and split writes of over 100 keys"},
     {"redis-no-scripts", FLAG_ON, ARGUMENT(gateway.redis_no_scripts), 0, 0, 0, NULL,
      "refuse Lua scripts, so that clients cannot run code"},
     {"hosts", FLAG_TEXT, ARGUMENT(gateway.hosts), 0, 0, 0, "NAME,...",

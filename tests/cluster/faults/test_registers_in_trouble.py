@@ -77,7 +77,8 @@ def test_registers_are_deleted_on_full_disks_after_a_restart(cluster):
         wait_until('they notice', lambda: all('all writes except deletes' in node.log() for node in nodes))
         refused('disk_full', '', a.call, 'register_put', 'large', 'k0', 'v')
 
-        assert (redis('DEL', 'k0'), redis('FLUSHDB'), redis('DBSIZE')) == (1, 'OK', 0)
+        assert (redis('DEL', 'k0'), redis('DEL', 'k1', 'k2')) == (1, 2)
+        assert (redis('FLUSHDB'), redis('DBSIZE')) == ('OK', 0)
         tool(a, 'drop', 'large', '--registers')
         assert tool(a, 'list', 'large', '--registers').stdout == ''
         assert not any('write-failed' in node.log() for node in nodes)

@@ -45,8 +45,9 @@ def waits(http, protocol):
     return int(re.search(rf'memory_waits_total{{protocol="{protocol}"}} (\d+)', text)[1])
 
 
-def test_a_pipeline_waits_for_its_reader_and_keeps_its_order(cluster):
-    gateway, connect = start(cluster)
+@pytest.mark.parametrize('flags', [[], ['--redis-non-atomic']])
+def test_a_pipeline_waits_for_its_reader_and_keeps_its_order(cluster, flags):
+    gateway, connect = start(cluster, *flags)
     redis, leaves, small, http = connect(), connect(), connect(), gateway.http()
     for i in range(4):
         assert redis('set', f'page{i}', PAGE) == 'OK'
@@ -71,7 +72,7 @@ def test_a_pipeline_waits_for_its_reader_and_keeps_its_order(cluster):
 
 
 def test_the_commands_of_a_client_that_has_left_keep_to_the_budget(cluster):
-    gateway, connect = start(cluster)
+    gateway, connect = start(cluster, '--redis-non-atomic')  # so that they all begin at once
     redis, leaves, names = connect(), connect(), [f'page{i}' for i in range(60)]
     for name in names:
         assert redis('set', name, PAGE) == 'OK'
@@ -90,7 +91,7 @@ def test_a_crowd_of_large_requests_stays_within_the_budget(cluster):
     gateway, connect = start(cluster, '--serve-certificate-file', own.file, '--serve-key-file', own.key,
                              context=context)
     names, text = [f'k{i}' for i in range(10)], '\1' * 300_000  # JSON needs six bytes for each of these
-    connect()('mset', *(word for name in names for word in (name, PAGE)))
+    assert connect().pipeline(*(('set', name, PAGE) for name in names)) == ['OK'] * len(names)
     for name in names[:4]:
         gateway.http(None, context)(204, 'PUT', f'/v1/keys/b/{name}', text)
     document = '{"n": 1, "text": "' + '\\\\' * 400_000 + '"}'  # it is twice as long inside an answer

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Sends random commands to the gateway and to Valkey or Debian's Redis, and compares their answers.
+"""Sends random commands to two gateways in turn and to Valkey or Debian's Redis, and compares the answers.
 
 REDIS_SEED and REDIS_ROUNDS choose another run. The differences in use/redis.md are avoided here: stored
 numbers have no leading zeroes, and expiries lie far apart, because no two clocks agree. Scripts are
@@ -10,7 +10,7 @@ import random
 import re
 import time
 
-from harness.redis_port import Error, start, start_original
+from harness.redis_port import Error, add_gateway, start, start_original
 
 KEYS = [b'a', b'b', b'ab', b'c\r\n\0\xff', b'[x]*']
 INTEGERS = [0, 1, -1, 7, -20, 2**40, 2**62, 2**63 - 1, 2**63 - 2, -2**63, -2**63 + 1]
@@ -81,7 +81,7 @@ class Commands:
     def script(self, key):
         if self.random.random() < .5:
             words = self.plain([key])
-            while words[0] in (*SLACK, 'mset') or len(words) > 2 and words[0] in SEVERAL_KEYS:
+            while words[0] in (*SLACK, 'mset', 'msetnx') or len(words) > 2 and words[0] in SEVERAL_KEYS:
                 words = self.plain([key])
             source, arguments = self.pick(CALLERS), [words[0], *words[2:]]
         else:
@@ -117,12 +117,12 @@ class Commands:
             [self.pick(['incrby', 'decrby']), key, self.integer()],
             ['incrbyfloat', key, self.value()],
             [self.pick(SEVERAL_KEYS), *some],
-            ['mset', *(word for each in some for word in (each, self.value()))],
+            [self.pick(['mset', 'msetnx']), *(word for each in some for word in (each, self.value()))],
             [expiring, key, self.time(expiring), *self.options(['nx', 'xx', 'gt', 'lt'])]])
 
     def spoiled(self, words):
-        """Keeps the keys, so that a transaction still has only one."""
-        if self.rarely() and not any(word in SEVERAL_KEYS for word in words):
+        """Keeps the keys of a script, which may have only one."""
+        if self.rarely() and not any(word in SEVERAL_KEYS for word in words[1:]):
             return self.pick([words[:-1], [*words, 'x']])
         return words
 
@@ -138,9 +138,10 @@ class Commands:
             ['script', 'exists', *(hashlib.sha1(each.encode()).hexdigest() for each in CALLERS)]])
 
     def transaction(self):
-        key = [self.pick(KEYS)]
-        before = [['watch', *key], *(self.for_keys(key) for _ in range(self.pick([0, 0, 1, 2])))]
-        inside = [self.spoiled(self.pick([self.for_keys(key)] * 9 + [['ping'], ['unwatch']]))
+        keys = self.random.sample(KEYS, self.pick([1, 2, 4]))
+        watched = self.random.choices(self.pick([keys, KEYS]), k=self.pick([1, 1, 3]))
+        before = [['watch', *watched], *(self.for_keys(keys) for _ in range(self.pick([0, 0, 1, 2])))]
+        inside = [self.spoiled(self.pick([self.for_keys(keys)] * 9 + [['ping'], ['unwatch']]))
                   for _ in range(self.pick([0, 1, 2, 4]))]
         # The gateway caches a script when it is queued, and Valkey only if the transaction runs.
         loads = [['script', 'load', words[1]] for words in inside if words[:1] in (['eval'], ['eval_ro'])]
@@ -181,11 +182,17 @@ def agree(words, ours, theirs, queued):
 
 def compare(cluster, rounds):
     original = start_original(cluster)
-    gateway, reference = start(cluster, names='a')[1].connect(), original.connect()
+    nodes, first = start(cluster, names='a')
+    gateways = first, add_gateway(cluster, nodes).start()
+    links = [(gateway.connect(), original.connect()) for gateway in gateways]
     seed = int(os.environ.get('REDIS_SEED', 1))
     source, history, queued, kinds = Commands(seed, original.is_valkey), [], [], set()
     for _ in range(int(os.environ.get('REDIS_ROUNDS', rounds))):
         commands = [words for words in source.pipeline() if words]
+        if source.rarely():  # Each gateway has its own cache of scripts, and the original only one.
+            links.reverse()
+            commands.insert(0, ['script', 'flush'])
+        gateway, reference = links[0]
         gateway.send(*commands)
         reference.send(*commands)
         for words in commands:

@@ -13,11 +13,11 @@ BUILD = PROGRAMS.parents[2] / 'build'
 NEW_PYTHON = BUILD / 'conda/bin/python3'
 
 
-def work_under_kills(cluster, programs, *flags):
+def work_under_kills(cluster, programs):
     """The programs use two gateways in turn. Returns a connection to one of them."""
     nodes, tokens = start_with_tokens(cluster)
     wait_voting(nodes)
-    gateways = [add_gateway(cluster, nodes, '--redis-bucket', 'sessions.web', *flags).start() for _ in 'ab']
+    gateways = [add_gateway(cluster, nodes, '--redis-bucket', 'sessions.web').start() for _ in 'ab']
     urls = [f'redis://default:{tokens.tokens["app"]}@127.0.0.1:{gateway.port}' for gateway in gateways]
     redis = gateways[0].connect()
     assert redis('auth', tokens.tokens['app']) == 'OK'

@@ -24,7 +24,7 @@ function check(bool $holds): void
 if ($argc > 1) {
     try {
         match ($argv[1]) {
-            'putMany' => $cache->putMany(['a' => 1, 'b' => 2], 60),
+            'putMany' => $cache->putMany(range(0, 100), 60),
             'tags' => $cache->tags('t')->put('a', 1, 60),
             'large' => $cache->put('a', str_repeat('x', 2 << 20), 60),
             'keys' => $db->eval("return redis.call('del', KEYS[1], KEYS[2])", ['a', 'b'], 2),
@@ -61,6 +61,9 @@ for ($rounds = 1; !$db->exists('stop'); $rounds++) {
         $work($library, 'window' . intdiv($db->incr("tickets:$library") - 1, 10));
     }
     $cache->putMany(["$name:a" => $rounds, "$name:b" => 'b'], 100);
+    // Both programs write these two keys, as Cache::flexible writes a value and its time.
+    $cache->putMany(['value' => "$name:$rounds", 'created' => "$name:$rounds"], 100);
+    check(count(array_unique($cache->many(['value', 'created']))) === 1);
     check($cache->get("$name:a") == $rounds && !$cache->add("$name:b", 'other', 100));
     check($symfony->save($symfony->getItem('a')->set($rounds)) && $symfony->getItem('a')->get() === $rounds);
     $db->incr($name);

@@ -45,8 +45,7 @@ def test_django_and_a_recent_redis_py(cluster):
     if not NEW_PYTHON.exists():
         raise not_installed("Django's Redis cache is missing; with micromamba, tests/run redis installs it")
     program = [NEW_PYTHON, '-I', PROGRAMS / 'client.py']
-    work_under_kills(cluster, {'django': [*program, 'django'], 'resp3': [*program, 'resp3']},
-                     '--redis-non-atomic')
+    work_under_kills(cluster, {'django': [*program, 'django'], 'resp3': [*program, 'resp3']})
 
 
 def test_the_answers_are_those_of_valkey(cluster):

@@ -76,7 +76,7 @@ def test_only_unknown_is_said_of_a_write_that_may_have_counted(cluster):
     script = "return redis.call('set', KEYS[1], 'v')"
     commands = [['set', 'a', 'v'], ['incr', 'b'], ['del', 'c'], ['append', 'd', 'x'], ['expire', 'e', 99],
                 ['mset', 'f', 1, 'g', 2], ['eval', script, 1, 'h'], ['flushdb']]
-    methods = 'register_put', 'register_add', 'register_delete', 'register_touch', 'drop'
+    methods = 'register_put', 'register_add', 'register_delete', 'register_touch', 'register_commit', 'drop'
     clients = [gateway.connect() for _ in commands]
     assert clients[0]('set', 'c', 1) == clients[0]('set', 'e', 1) == 'OK'
     for code, may_apply, word in (('unavailable', True, 'UNKNOWN'), ('overloaded', True, 'UNKNOWN'),

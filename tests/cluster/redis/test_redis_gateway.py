@@ -105,27 +105,10 @@ def test_watch_sees_every_other_writer(cluster):
     assert redis('get', 'n') == b'90'
 
 
-def test_a_transaction_over_several_keys_needs_the_flag(cluster):
-    nodes, gateway = start(cluster, names='a')
-    strict, loose = gateway.connect(), add_gateway(cluster, nodes, '--redis-non-atomic').start().connect()
-    several = 'multi', 'mset a 1 b 2', 'expire a 100', 'expire b 100', 'exec', 'exists a b'
-    assert '--redis-non-atomic' not in gateway.log()
-    for _ in range(2):
-        _, refusal, first, second, result, count = strict.pipeline(*several)
-        assert refusal.code == second.code == 'UNSUPPORTED' and '--redis-non-atomic' in refusal
-        assert first == 'QUEUED' and result.code == 'EXECABORT' and count == 0
-    assert gateway.log().count('--redis-non-atomic') == 1
-    assert loose.pipeline(*several)[-2:] == [['OK', 1, 1], 2]
-    for redis in strict, loose:
-        assert redis.pipeline('watch a', 'multi', 'del b', 'exec')[-1].code == 'EXECABORT'
-        refusal, _, _, result = redis.pipeline('watch a b', 'multi', 'del a', 'exec')
-        assert 'only one key' in refusal and result is None and redis('exists', 'a', 'b') == 2
-
-
 def test_a_client_that_waits_for_each_answer_gets_a_refusal_from_its_exec(cluster):
     _, gateway = start(cluster, names='a')
     redis = gateway.connect()
-    for refused, code in ((['set', 'b', 1], 'UNSUPPORTED'), (['hset', 'a', 'f', 1], 'UNSUPPORTED'),
+    for refused, code in ((['mget', *range(100)], 'LIMIT'), (['hset', 'a', 'f', 1], 'UNSUPPORTED'),
                           (['dbsize'], 'UNSUPPORTED'), (['get', ''], 'LIMIT')):
         assert redis('multi') == 'OK'
         assert redis('set', 'a', 1) == redis(*refused) == redis('incr', 'a') == 'QUEUED'
@@ -140,11 +123,12 @@ def test_only_what_redis_refuses_too_has_the_code_that_phpredis_hides(cluster):
     (node,), _ = start(cluster, names='a')
     proxy = Proxy(node)
     redis = add_gateway(cluster, [proxy], '--no-route').start().connect()
-    for command in 'hset h f v', 'subscribe c', 'rename a b', 'watch a b':
+    for command in 'hset h f v', 'subscribe c', 'rename a b':
         assert redis(*command.split()).code == 'UNSUPPORTED'
     for command in (['get', ''], ['keys', '*' * 2000], ['client', 'setname', 'n' * 300],
                     ['setrange', 'k', 2 * MIB, 'x'], ['setrange', 'k', 2**62, 'x']):
         assert redis(*command).code == 'LIMIT'
+    assert redis.pipeline('watch a', 'select 1', 'watch a', 'select 0')[2].code == 'UNSUPPORTED'
     answers = redis.pipeline('unwatch', 'multi', 'dbsize', ['get', ''], 'exec')[2:]
     assert [answer.code for answer in answers] == ['UNSUPPORTED', 'LIMIT', 'EXECABORT']
     assert redis('config', 'get', 'save').startswith('ERR unknown command')
@@ -224,7 +208,7 @@ def test_a_scan_goes_on_at_any_gateway(cluster):
     nodes, gateway = start(cluster, names='a')
     clients = [gateway.connect(), add_gateway(cluster, nodes).start().connect()]
     keys = {b'%s:%d' % (name, i) for name in (b'a', b'b') for i in range(1200)}
-    assert clients[0]('mset', *(word for key in keys for word in (key, 1))) == 'OK'
+    assert set(clients[0].pipeline(*(['set', key, 1] for key in keys))) == {'OK'}
     for pattern, wanted in ('*', keys), ('a:*', {key for key in keys if key < b'b'}):
         cursor, found, calls = None, set(), 0
         while cursor != b'0':
@@ -287,7 +271,7 @@ def test_what_passes_a_limit_is_refused_alone(cluster):
     for said in redis('set', 'k', bytes(9 * MIB)), redis('setrange', 'k', 9 * MIB, 'x'):
         assert said.code == 'LIMIT' and 'value_bytes_max' in said, said
     assert b'value_bytes_max' in last_words(gateway, b'*1\r\n$16777217\r\n')
-    assert redis('mset', 'a', 1, 'b', bytes(MIB + 1)).code == 'UNKNOWN'
+    assert redis('mset', 'a', 1, 'b', bytes(MIB + 1)).code == 'LIMIT' and redis('exists', 'a') == 0
     assert '64 MiB' in redis('mget', *['k'] * 70)
     for request, code in ((b'*131073\r\n', b'LIMIT'), (b'*1\r\n$16777217\r\n', b'LIMIT'),
                           (b'*1\r\n$-1\r\n', b'ERR'), (b'*1\r\n:1\r\n', b'ERR'),

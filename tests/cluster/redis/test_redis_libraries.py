@@ -21,8 +21,8 @@ from harness.redis_programs import BUILD, NEW_PYTHON, PROGRAMS, work_under_kills
 pytestmark = pytest.mark.redis
 
 
-def check_counts(cluster, program, libraries, *flags):
-    redis = work_under_kills(cluster, {'first': program, 'second': program}, *flags)
+def check_counts(cluster, program, libraries):
+    redis = work_under_kills(cluster, {'first': program, 'second': program})
     for library in libraries:
         tickets, count = map(int, redis('mget', f'tickets:{library}', library))
         print(f'{library}: {tickets} tickets, {count} counted')
@@ -31,8 +31,7 @@ def check_counts(cluster, program, libraries, *flags):
 
 def test_redis_py_django_redis_and_flask(cluster, python='/usr/bin/python3'):
     check_counts(cluster, [python, '-I', PROGRAMS / 'limits.py'],
-                 ['lock:redis-py', 'lock:django-redis', 'limiter:django-redis', 'limiter:Flask-Limiter'],
-                 '--redis-non-atomic')
+                 ['lock:redis-py', 'lock:django-redis', 'limiter:django-redis', 'limiter:Flask-Limiter'])
 
 
 def test_recent_versions_of_those(cluster):
@@ -43,7 +42,7 @@ def test_recent_versions_of_those(cluster):
 
 def test_laravel_symfony_and_locked_sessions(cluster):
     check_counts(cluster, ['php', PROGRAMS / 'limits.php'],
-                 ['lock:Laravel', 'limiter:Laravel', 'lock:PHP-sessions'], '--redis-non-atomic')
+                 ['lock:Laravel', 'limiter:Laravel', 'lock:PHP-sessions'])
 
 
 def test_rack_attack(cluster):
@@ -57,13 +56,13 @@ def test_the_libraries_of_node_js(cluster):
     (cluster.directory / 'node_modules').symlink_to(BUILD / 'npm/node_modules')
     check_counts(cluster, ['node', shutil.copy(PROGRAMS / 'limits.mjs', cluster.directory)],
                  ['limiter:rate-limiter-flexible', 'limiter:rate-limit-redis', 'limiter:fastify-rate-limit',
-                  'lock:redlock', 'lock:redis-semaphore'], '--redis-non-atomic')
+                  'lock:redlock', 'lock:redis-semaphore'])
 
 
 def test_every_refusal_reaches_a_php_application_as_an_exception(cluster):
     _, gateway = start(cluster, names='a')
     variables = {**environment(), 'REDIS_URL': f'redis://127.0.0.1:{gateway.port}'}
-    for case, code in {'putMany': 'UNSUPPORTED', 'tags': 'UNSUPPORTED', 'keys': 'UNSUPPORTED',
+    for case, code in {'putMany': 'LIMIT', 'tags': 'UNSUPPORTED', 'keys': 'UNSUPPORTED',
                        'large': 'LIMIT', 'runaway': 'LIMIT', 'exec': 'LIMIT'}.items():
         said = subprocess.check_output(['php', PROGRAMS / 'limits.php', case], env=variables, timeout=SLOW_S)
         assert said.decode() == code, (case, said)

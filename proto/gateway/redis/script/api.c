@@ -16,8 +16,7 @@ static void refuse_key(struct script_run *run, struct bytes key)
                       RESP_SHOWN(key));
     } else {
         script_refuse(run, CAUSE_SCRIPT_KEYS,
-                      "UNSUPPORTED a script may use only KEYS[1], because Shoal cannot change "
-                      "several keys atomically; this one also uses '%.*s'",
+                      "UNSUPPORTED a script may use only KEYS[1], but this one also uses '%.*s'",
                       RESP_SHOWN(key));
     }
 }
