@@ -3,24 +3,10 @@
 
 #include "proto/base/memory.h"
 #include "proto/tool/backup/restore/listing.h"
-#include "proto/tool/backup/whole/answer.h"
+#include "proto/tool/backup/transactions.h"
 #include "proto/tool/cli/progress.h"
 
 enum { PROGRESS_BITS = 20 };
-
-/* A cursor that no node has made begins no watch. A failure counts as yes. */
-static bool may_use_transactions(const struct tool *tool)
-{
-    static const struct backup_scope all_buckets;
-    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
-    CLEANUP(buffer_fini) struct buffer packed = {0};
-    const struct shoal_request request =
-        touched_request(&all_buckets, bytes_of_string("none"), TOUCHED_NO_HOLD, &packed);
-    struct touched_answer answer;
-
-    return retry_call(&(struct patience){0}, tool, &request, &reply) != 0 || reply.failed ||
-           !touched_answer_decode(reply.result, &answer) || answer.used;
-}
 
 /* --- comparing the registers, as --diff does --- */
 
@@ -247,7 +233,8 @@ bool invariants_allow(const struct import *import, const struct sweep *sweep,
     const struct arguments *arguments = &import->tool->arguments;
     const bool is_partial = !sweep_is_of_everything(sweep);
 
-    if (arguments->diff || (arguments->exact && !is_partial) || !may_use_transactions(import->tool))
+    if (arguments->diff || (arguments->exact && !is_partial) ||
+        !may_use_transactions(&(struct patience){0}, import->tool))
         return true;
     if (is_partial) {
         tool_complain("warning: this cluster uses transactions, and only some of its %s are "
