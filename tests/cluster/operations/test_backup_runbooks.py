@@ -17,6 +17,7 @@ import pytest
 from harness.backup_files import overwrite
 from harness.backups import Backups
 from harness.cluster import SHOAL, SLOW_S, environment, free_port, not_installed, wait_until
+from harness.raw_transactions import item, wait_transactions
 from harness.restoring import content, each_kind, send, started, tool, versions
 
 MANUAL = pathlib.Path(__file__).resolve().parents[3] / 'deploy/manual/operate'
@@ -114,6 +115,28 @@ def test_one_customers_keys_were_dropped(cluster):
     lines, = blocks('restore.md', "One customer's keys were dropped")
     assert operator.type(lines)[1] == '10\n' and content(node) == before | after
     operator.leave_out_each_flag(lines)
+
+
+@pytest.mark.parametrize('title, bucket', [('A bad deployment', 'carts'),
+                                           ("One customer's keys were dropped", 'orders')])
+def test_beside_transactions_a_runbook_needs_a_flag_only_for_registers(cluster, title, bucket):
+    operator = Operator(cluster)
+    node = operator.node
+    wait_transactions([node])
+    node.call('put', bucket, 'acme/1', 'plain')
+    node.call('register_commit', [item('acme/1', bucket, put='1'), item('total', 'stock', put='1')])
+    operator.backups.take()
+    saved = content(node, bucket)
+    node.call('register_put', 'stock', 'total', '2')
+    line = blocks('restore.md', title)[-1][-1]
+    tool(node, 'drop', bucket)
+    operator.type([line])
+    assert content(node, bucket) == saved
+    tool(node, 'drop', bucket, '--registers')
+    code, shown = operator.type_at_terminal(line, b'y\n')
+    assert code == 2 and '"stock" "total": present' in shown and len(content(node, bucket)) == 1, shown
+    operator.type([f'{line} --as before', f'{line} --mix-registers'])
+    assert content(node, bucket) == saved and len(content(node, 'before')) == 2
 
 
 def lose_cluster(cluster, operator):

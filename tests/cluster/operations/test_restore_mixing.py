@@ -11,10 +11,10 @@ from harness.backups import Backups
 from harness.cluster import SHOAL, TOOL_S, Cluster, Node, environment
 from harness.proxy import Proxy
 from harness.raw_transactions import item, wait_transactions
-from harness.restoring import KINDS, content, each_kind, restored, send, started
+from harness.restoring import KINDS, content, each_kind, restored, send, started, tool
 from harness.tokens import start_with_tokens
 
-MIXES = 'would mix old and present registers'
+MIXES = 'the restore would mix old and present registers'
 SAVED = {'a1': '1', 'a2': '1', 'z1': '1'}
 
 
@@ -90,7 +90,9 @@ def test_an_interrupted_restore_and_a_copy_need_no_flag(cluster):
     commit(old, a1='2', a2=None)
     assert restored(old, backups.path, '--bucket', 'b', '--as', 'copy') == {'added': 3}
     commit(old, 'copy', a1='2', a2=None)
-    backups.refuses('"copy" "a1": present', 'restore', '--bucket', 'b', '--as', 'copy')
+    done = backups.run('restore', '--bucket', 'b', '--as', 'copy')
+    assert done.returncode == 0 and 'transaction' not in done.stderr, done
+    backups.refuses(MIXES, 'restore', '--bucket', 'b', '--as', 'b')
 
 
 def test_a_cluster_without_transactions_may_mix_its_registers(cluster):
@@ -102,29 +104,154 @@ def test_a_cluster_without_transactions_may_mix_its_registers(cluster):
     assert restored(node, backups.path) == {'added': 1, 'kept': 1}
 
 
-def test_a_backup_of_some_buckets_is_compared_only_with_those(cluster):
-    node, backups = saved(cluster, 'b', 'outbox')
-    commit(node, a1=None)
+def accounts(node: Node) -> dict[str, str]:
+    return {bucket: value for bucket in ('checking', 'savings') for value in registers(node, bucket).values()}
+
+
+def set_accounts(node: Node, state: dict[str, str]) -> None:
+    node.call('register_commit', [item('ann', bucket, put=state[bucket]) if bucket in state else
+                                  item('ann', bucket, delete=True) for bucket in ('checking', 'savings')])
+
+
+def test_a_restore_of_one_bucket_tears_no_transfer_and_its_advice_is_right(cluster):
+    node, backups = saved(cluster)
+    states = [{'checking': '100'}, {'checking': '40', 'savings': '60'}, {'checking': '30', 'savings': '70'},
+              {'savings': '100'}, {}]
+    refusals = 0
+    for old in states[:2]:
+        set_accounts(node, old)
+        at = '--at', backups.take()['number']
+        for present, mode in itertools.product(states, ([], ['--overwrite'], ['--exact'])):
+            set_accounts(node, present)
+            done = backups.run('restore', *at, '--bucket', 'checking', *mode)
+            if done.returncode == 0:
+                assert accounts(node) in (old, present) and 'transaction' not in done.stderr, (present, done)
+                continue
+            assert done.returncode == 2 and MIXES in done.stderr and accounts(node) == present, done
+            assert '"savings" "ann": present' in done.stderr, done
+            assert 'with --exact and without --bucket,' in done.stderr, done
+            done = backups.run('restore', *at, '--exact')
+            if done.returncode:
+                assert done.stderr.endswith('give --yes to empty that bucket\n'), done
+                backups.json('restore', *at, '--exact', '--yes')
+            assert accounts(node) == old
+            refusals += 1
+    assert refusals == 17
+    set_accounts(node, {**states[1], 'checking': '41'})
+    assert restored(node, backups.path, '--bucket', 'checking', '--overwrite') == {'replaced': 1}
+
+
+def test_a_restore_that_sets_no_register_back_asks_for_no_others(cluster):
+    node, backups = saved(cluster)
+    send(node, [('put', bucket, 'k', 'v') for bucket in ('plain', 'b')])
     commit(node, 'other', k='1')
-    done = backups.run('restore')
-    assert done.returncode == 0 and 'only some of its buckets' in done.stderr and registers(node) == SAVED
+    backups.take()
+    commit(node, 'other', k='2')
+    for bucket, mode in itertools.product(('plain', 'b'), ([], ['--exact'])):
+        node.call('drop', bucket)
+        proxy = Proxy(node)
+        done = Backups(cluster, proxy, '--no-route').run('restore', '--bucket', bucket, *mode)
+        assert done.returncode == 0 and ' 1 added' in done.stdout and 'transaction' not in done.stderr, done
+        # The restore asks for the layout, and so does each comparison, which reads the backup again.
+        assert len(proxy.heard('layout')) == (2 if bucket == 'b' else 1)
+
+
+def test_a_new_cluster_is_filled_bucket_by_bucket_but_not_from_two_backups(cluster):
+    old, backups = saved(cluster)
+    first = {'checking': '40', 'savings': '60'}
+    for state in first, {'savings': '100'}:
+        set_accounts(old, state)
+        backups.take()
+    commit(old, a1=None)
+    backups.take()
+    new, = started(cluster, 'x')
+    backups.node = new
+
+    def refused(*flags: object) -> None:
+        before = content(new)
+        backups.refuses("the backup's cluster may have used transactions, and " + MIXES, 'restore', *flags)
+        assert content(new) == before
+
+    def begin_with(*flags: object) -> None:
+        for bucket in 'b', *first:
+            tool(new, 'drop', bucket, '--registers')
+        backups.json('restore', *flags)
+
+    begin_with('--at', 3)
+    refused('--at', 2)
+    refused('--at', 2, '--bucket', 'checking')
+    refused('--at', 2, '--bucket', 'savings', '--exact')  # It would leave `checking` empty.
+    backups.json('restore', '--at', 2, '--exact')
+    assert accounts(new) == first
+    begin_with('--at', 4, '--bucket', 'b')
+    refused('--at', 2, '--bucket', 'savings')  # `b` is not empty, and lacks a register.
+    begin_with('--at', 2, '--bucket', 'checking')
+    for bucket in 'savings', 'b':
+        backups.json('restore', '--at', 2, '--bucket', bucket, '--r', 'each_quorum')
+    assert accounts(new) == first and registers(new) == SAVED
+
+
+def test_a_backup_of_some_buckets_cannot_rule_out_a_mix(cluster):
+    node, backups = saved(cluster, 'b', 'outbox')
+    commit(node, 'other', k='1')
+    assert restored(node, backups.path, '--exact') == {'unchanged': 3, 'foreign': 1}
     commit(node, a3='1')
+    backups.refuses('the backup has only some buckets', 'restore', '--exact', '--yes')
     commit(node, 'outbox', event='1')
-    backups.refuses('first empty the buckets', 'restore', '--exact', '--yes')
-    commit(node, 'outbox', event=None)
-    assert restored(node, backups.path, '--exact', '--yes') == {'deleted': 1, 'unchanged': 3, 'foreign': 1}
+    backups.refuses('from a backup of everything', 'restore', '--exact', '--yes')
+    assert restored(node, backups.path, '--exact', '--yes', '--mix-registers') == {
+        'deleted': 1, 'unchanged': 3, 'foreign': 2}
+
+    backups.node, = started(cluster, 'x')
+    backups.node.call('register_put', 'other', 'k', '1')
+    assert backups.json('restore')['added'] == 3
+    commit(backups.node, a1=None, a2=None)
+    backups.refuses('the backup has only some buckets', 'restore')
 
 
-def test_a_token_for_some_buckets_meets_the_same_rule(cluster):
+def test_a_token_for_some_buckets_cannot_rule_out_a_mix(cluster):
     (node,), tokens = start_with_tokens(cluster, 'a', partitions=16)
     wait_transactions([node])
     commit(node, 'carts.a', **SAVED)
+    Backups(cluster, node, '--token-file', tokens.file('chief')).take()
     backups = Backups(cluster, node, '--token-file', tokens.file('app'))
+    commit(node, 'carts.a', a2='2')
+    commit(node, 'unseen', k='1')
+    assert backups.json('restore')['kept'] == 1
+    for flags in [], ['--bucket', 'carts.a']:
+        backups.refuses('the token is only for some buckets', 'restore', '--exact', '--yes', *flags)
+    assert backups.json('restore', '--exact', '--mix-registers')['replaced'] == 1
+
+
+def test_damaged_files_are_not_taken_for_changed_registers(cluster):
+    node, backups = saved(cluster)
+    names = [f'k{i}' for i in range(40)]
+    commit(node, 'lost', **dict.fromkeys(names, '1'))
+    commit(node, 'kept', **dict.fromkeys(names, '1'))
     backups.take()
-    commit(node, 'carts.a', a1=None)
-    assert backups.json('restore')['added'] == 1
-    commit(node, 'carts.a', a1=None, a2='2')
-    backups.refuses(MIXES, 'restore')
+    path = max(backups.path.rglob('*.data'), key=lambda each: each.stat().st_size)
+    path.write_bytes(path.read_bytes()[:-3] + b'bad')
+    commit(node, 'lost', **dict.fromkeys(names))
+    for flags in [], ['--bucket', 'lost']:
+        done = backups.run('restore', *flags)
+        assert done.returncode == 2 and 'the backup is damaged and cannot be compared' in done.stderr, done
+        assert ': present' not in done.stderr and not registers(node, 'lost'), done
+    assert backups.json('restore', '--mix-registers', code=2)['added'] > 0
+
+
+def test_a_backup_without_keys_erases_nothing(cluster):
+    node, = started(cluster, 'a')
+    backups = Backups(cluster, node)
+    backups.take()
+    send(node, [('register_put', 'b', 'gone', '1'), ('register_delete', 'b', 'gone')])
+    backups.take()
+    assert restored(node, backups.path, '--exact') == {'expired': 1}
+    for method, undo in ('register_put', 'register_delete'), ('put', 'get'):
+        node.call(method, 'b', 'k', 'v')
+        for at, flags in itertools.product((1, 2), ([], ['--yes'], ['--plan'])):
+            backups.refuses(f'backup {at} has no keys', 'restore', '--exact', '--at', at, *flags)
+        assert len(content(node)) == 1 and '"b" "k"' in backups.run('restore', '--diff').stdout
+        node.call(undo, 'b', 'k')
 
 
 @pytest.mark.parametrize('method, words', [('touched', 'this cluster uses'), ('list', 'cannot tell')])

@@ -5,6 +5,8 @@
 #include "proto/tool/backup/restore/listing.h"
 #include "proto/tool/backup/transactions.h"
 #include "proto/tool/cli/progress.h"
+#include "proto/tool/io/interrupt.h"
+#include "proto/tool/io/terminal.h"
 
 enum { PROGRESS_BITS = 20 };
 
@@ -17,38 +19,72 @@ struct example { /* Both are empty until there is one. */
 /* Registers that differ from the backup: one that the restore sets back, and one that it leaves. */
 struct mix {
     struct example old, present;
+    bool replaces;   /* The restore replaces or deletes a register, and does not only add some. */
+    bool met_damage; /* The backup's files are damaged, so the examples may be wrong. */
 };
+
+/* The registers that the command selects, or all others in the buckets that the backup covers. */
+enum side { SELECTED, OTHERS };
 
 struct comparison {
     struct import plan; /* It is the first member, for take_difference. */
+    const struct invariants *invariants;
+    enum side side;
     struct mix *mix;
-    enum import_mode mode; /* that of the restore */
     struct records records;
-    struct sweep sweep; /* It only remembers the backup's registers and buckets. */
+    /* It only remembers the backup's registers, and some buckets: for SELECTED those that have a
+     * key in the backup, and for OTHERS those that have a register in the cluster. */
+    struct sweep sweep;
 };
+
+static bool has_old(const struct mix *mix)
+{
+    return mix->old.key.size > 0;
+}
 
 static bool is_mixed(const struct mix *mix)
 {
-    return mix->old.key.size > 0 && mix->present.key.size > 0;
+    return has_old(mix) && mix->present.key.size > 0;
+}
+
+/* Whether the restore only adds registers to a cluster other than the backup's. A bucket without
+ * registers then awaits its own restore. Elsewhere, a transaction may have emptied it. */
+static bool fills_new_cluster(const struct invariants *invariants, const struct mix *mix)
+{
+    return !invariants->import->same_cluster && !mix->replaces;
+}
+
+static bool is_on_side(const struct comparison *comparison, struct shoal_bytes bucket,
+                       struct shoal_bytes key)
+{
+    const struct export_key names = {.bucket = bucket, .key = key};
+
+    return selection_has_key(&comparison->sweep.selection, &names) ==
+           (comparison->side == SELECTED);
 }
 
 static bool is_set_back(const struct comparison *comparison, struct shoal_bytes bucket,
-                        struct shoal_bytes key, enum import_change change)
+                        enum import_change change)
 {
-    if (!selection_has_name(&comparison->sweep.selection, key))
+    const enum import_mode mode = comparison->invariants->import->mode;
+    const struct sweep *sweep = &comparison->sweep;
+
+    if (comparison->side == OTHERS)
         return false;
     if (change == IMPORT_DELETES)
-        return comparison->mode == IMPORT_EXACT && sweep_has_bucket(&comparison->sweep, bucket);
-    return change == IMPORT_ADDS || comparison->mode != IMPORT_ABSENT;
+        return mode == IMPORT_EXACT &&
+               (sweep_has_bucket(sweep, bucket) || sweep_is_of_everything(sweep));
+    return change == IMPORT_ADDS || mode != IMPORT_ABSENT;
 }
 
 static void note_difference(const struct comparison *comparison, struct shoal_bytes bucket,
                             struct shoal_bytes key, enum import_change change)
 {
     struct mix *mix = comparison->mix;
-    struct example *example =
-        is_set_back(comparison, bucket, key, change) ? &mix->old : &mix->present;
+    const bool is_old = is_set_back(comparison, bucket, change);
+    struct example *example = is_old ? &mix->old : &mix->present;
 
+    mix->replaces |= is_old && change != IMPORT_ADDS;
     if (example->key.size > 0)
         return;
     buffer_append(&example->bucket, bucket.data, bucket.size);
@@ -64,19 +100,27 @@ static void take_difference(const struct import *plan, const struct export_key *
 /* Takes ownership of the record's key. */
 static void take_record(struct comparison *comparison, const struct backup_record *record)
 {
-    const struct selection *selection = &comparison->sweep.selection;
     CLEANUP(mem_freep) struct export_key *key = record->key;
 
-    if (!record_has_content(record) || !selection_has_bucket(selection, key))
+    if (!record_has_content(record) || !is_on_side(comparison, key->bucket, key->key))
         return;
-    if (selection->target.size > 0)
-        key->bucket = selection->target;
-    if (selection_has_name(selection, key->key))
+    if (comparison->side == SELECTED)
         sweep_note_bucket(&comparison->sweep, key->bucket);
+    else if (fills_new_cluster(comparison->invariants, comparison->mix) &&
+             !sweep_has_bucket(&comparison->sweep, key->bucket))
+        return;
     if (key->version == 0)
         return;
     sweep_note_key(&comparison->sweep, key);
     import_key(&comparison->plan, TAKE(key));
+}
+
+/* Buckets without registers can only gain some, so there the first one tells all. */
+static bool is_settled(const struct comparison *comparison)
+{
+    return comparison->side == SELECTED && comparison->invariants->is_postponed
+               ? has_old(comparison->mix)
+               : is_mixed(comparison->mix);
 }
 
 /* On failure, this prints the cause and returns false. */
@@ -87,9 +131,12 @@ static bool compare_saved(struct comparison *comparison)
     struct progress progress;
     uint64_t count = 0;
 
+    if (!records_open_preview(&comparison->records, comparison->invariants->dir,
+                              comparison->sweep.backup))
+        return false;
     progress_begin(&progress, "checking", 1 << PROGRESS_BITS, shoal_now_us());
     progress.quiet = plan->tool->arguments.json || !progress.terminal;
-    while (!plan->stopped && !is_mixed(comparison->mix) &&
+    while (!plan->stopped && !interrupted() && !is_settled(comparison) &&
            records_next(&comparison->records, &record)) {
         const uint64_t now_us = shoal_now_us();
 
@@ -99,22 +146,24 @@ static bool compare_saved(struct comparison *comparison)
     }
     import_finish(plan);
     progress_end(&progress, count, shoal_now_us());
-    return !plan->stopped && !comparison->records.stopped;
+    return !plan->stopped && !interrupted() && !comparison->records.stopped;
 }
 
-static struct listing list_registers(const struct tool *tool, const struct sweep *sweep)
+static struct listing list_registers(const struct invariants *invariants, enum side side)
 {
-    return (struct listing){.tool = tool, .bucket = sweep->selection.target, .registers = true};
+    return (struct listing){.tool = invariants->import->tool,
+                            .bucket = side == SELECTED ? invariants->sweep->selection.bucket
+                                                       : shoal_view(NULL, 0),
+                            .registers = true};
 }
 
-/* Finds the next register that has a value, in a bucket that is restored. */
+/* Finds the next register that has a value, in a bucket that the backup covers. */
 static bool next_register(struct listing *listing, const struct sweep *sweep,
                           struct shoal_entry *ret_entry)
 {
     do {
         for (bool deleted; listing_next(listing, ret_entry, &deleted);) {
-            if (!deleted &&
-                (listing->bucket.size > 0 || backup_covers(sweep->backup, ret_entry->bucket)))
+            if (!deleted && backup_covers(sweep->backup, ret_entry->bucket))
                 return true;
         }
     } while (listing_next_page(listing));
@@ -130,37 +179,72 @@ static bool is_complete(const struct listing *listing)
 static bool compare_new(struct comparison *comparison)
 {
     struct sweep *sweep = &comparison->sweep;
-    CLEANUP(listing_fini) struct listing listing = list_registers(comparison->plan.tool, sweep);
+    CLEANUP(listing_fini)
+    struct listing listing = list_registers(comparison->invariants, comparison->side);
     struct shoal_entry entry;
 
     positions_rewind(&sweep->saved);
     while (!is_mixed(comparison->mix) && next_register(&listing, sweep, &entry)) {
-        if (sweep_is_new(sweep, &entry, true))
+        if (is_on_side(comparison, entry.bucket, entry.key) && sweep_is_new(sweep, &entry, true))
             note_difference(comparison, entry.bucket, entry.key, IMPORT_DELETES);
     }
-    return sweep_may_go_on(sweep) && is_complete(&listing);
+    return sweep_may_go_on(sweep) &&
+           (has_old(comparison->mix) ? is_complete(&listing) : !listing.failed);
+}
+
+static bool compare_selected(struct comparison *comparison)
+{
+    const struct invariants *invariants = comparison->invariants;
+
+    if (!compare_saved(comparison))
+        return false;
+    if (invariants->is_postponed)
+        return true;
+    comparison->mix->met_damage = comparison->records.met_damage;
+    /* Without --exact, new registers matter only beside an old one. Damage stops all deletes. */
+    return comparison->mix->met_damage ||
+           (!has_old(comparison->mix) && invariants->import->mode != IMPORT_EXACT) ||
+           compare_new(comparison);
+}
+
+static bool compare_others(struct comparison *comparison)
+{
+    if (fills_new_cluster(comparison->invariants, comparison->mix)) {
+        CLEANUP(listing_fini)
+        struct listing listing = list_registers(comparison->invariants, OTHERS);
+        bool has_any = false;
+
+        for (struct shoal_entry entry; next_register(&listing, &comparison->sweep, &entry);) {
+            sweep_note_bucket(&comparison->sweep, entry.bucket);
+            has_any = true;
+        }
+        if (!has_any || !is_complete(&listing))
+            return is_complete(&listing);
+    }
+    if (!compare_saved(comparison))
+        return false;
+    comparison->mix->met_damage = comparison->records.met_damage;
+    return comparison->mix->met_damage || compare_new(comparison);
 }
 
 /* Ends as soon as it has found a mix. On failure, it prints the cause and returns false. */
-static bool compare(const struct import *import, const struct sweep *sweep, struct backup_dir *dir,
-                    struct mix *mix)
+static bool compare(const struct invariants *invariants, enum side side, struct mix *mix)
 {
+    const struct import *import = invariants->import;
     CLEANUP(mem_freep) struct comparison *comparison = mem_alloc(sizeof(*comparison));
     bool good;
 
+    comparison->invariants = invariants;
+    comparison->side = side;
     comparison->mix = mix;
-    comparison->mode = import->mode;
     comparison->plan.tool = import->tool;
     comparison->plan.mode = IMPORT_EXACT;
     comparison->plan.plans = true;
     comparison->plan.same_cluster = import->same_cluster;
     comparison->plan.on_change = take_difference;
-    good = sweep_init(&comparison->sweep, import->tool, sweep->backup, sweep->selection) &&
-           records_open_preview(&comparison->records, dir, sweep->backup) &&
-           compare_saved(comparison);
-    /* Without --exact, new registers matter only beside an old one. */
-    if (good && (mix->old.key.size > 0 || import->mode == IMPORT_EXACT))
-        good = compare_new(comparison);
+    good = sweep_init(&comparison->sweep, import->tool, invariants->sweep->backup,
+                      invariants->sweep->selection) &&
+           (side == SELECTED ? compare_selected(comparison) : compare_others(comparison));
     records_fini(&comparison->records);
     sweep_fini(&comparison->sweep);
     import_fini(&comparison->plan);
@@ -169,18 +253,38 @@ static bool compare(const struct import *import, const struct sweep *sweep, stru
 
 /* --- the decision --- */
 
-/* Whether the restore could leave a register that differs from the backup. This is much cheaper
- * than the comparison, and spares it when the buckets are empty. */
-static bool may_leave_registers(const struct import *import, const struct sweep *sweep)
-{
-    const struct selection *selection = &sweep->selection;
-    CLEANUP(listing_fini) struct listing listing = list_registers(import->tool, sweep);
-    struct shoal_entry entry;
+enum verdict { NO_MIX, MIXED, LACKS_BUCKETS, DAMAGED, FAILED };
 
-    if (import->mode == IMPORT_EXACT && selection->prefix.size == 0 &&
-        (selection->bucket.size > 0 || sweep_is_of_everything(sweep)))
-        return false;
-    return next_register(&listing, sweep, &entry) || !is_complete(&listing);
+static bool backup_lacks_buckets(const struct invariants *invariants)
+{
+    const struct backup_scope *scope = &invariants->sweep->backup->scope;
+
+    return scope->bucket_count + scope->prefix_count > 0;
+}
+
+static bool lacks_buckets(const struct invariants *invariants)
+{
+    return backup_lacks_buckets(invariants) || invariants->token_is_limited;
+}
+
+static enum verdict judge(const struct invariants *invariants, struct mix *mix)
+{
+    bool good = compare(invariants, SELECTED, mix);
+
+    if (good && !has_old(mix))
+        return NO_MIX;
+    if (good && !is_mixed(mix) && !mix->met_damage) {
+        if (lacks_buckets(invariants) &&
+            (invariants->has_transactions || !fills_new_cluster(invariants, mix)))
+            return LACKS_BUCKETS;
+        if (invariants->sweep->selection.bucket.size > 0)
+            good = compare(invariants, OTHERS, mix);
+    }
+    if (mix->met_damage)
+        return DAMAGED;
+    if (is_mixed(mix))
+        return MIXED;
+    return good ? NO_MIX : FAILED;
 }
 
 static void print_example(const struct example *example, const char *code, const char *message)
@@ -189,58 +293,114 @@ static void print_example(const struct example *example, const char *code, const
                        shoal_view(example->key.data, example->key.size), code, message);
 }
 
-static void print_mix(const struct import *import, const struct mix *mix)
+static void print_cause(const struct invariants *invariants, enum verdict verdict,
+                        const struct mix *mix)
 {
-    const struct arguments *arguments = &import->tool->arguments;
-    const char *remedy = "set all registers back with --exact";
+    const char *why = invariants->has_transactions
+                          ? "this cluster uses transactions"
+                          : "the backup's cluster may have used transactions";
 
-    if (arguments->prefix)
-        remedy = "set the whole bucket back with --exact and without --prefix";
-    else if (arguments->exact)
-        remedy = "first empty the buckets that were empty in the backup";
-    tool_complain("%sthis cluster uses transactions, and the restore would mix old and present "
-                  "registers, such as these:",
-                  import->plans ? "warning: " : "");
-    print_example(&mix->old, "old", "it would be set back to the backup");
-    print_example(&mix->present, "present", "it has changed since the backup, and would stay");
-    tool_complain("%s; %s, or give --mix-registers if no transaction connects the two kinds",
-                  import->plans ? "it would be refused" : "nothing was changed", remedy);
+    if (verdict == MIXED) {
+        tool_complain("%s, and the restore would mix old and present registers, such as these:",
+                      why);
+        print_example(&mix->old, "old", "it would be set back to the backup");
+        print_example(&mix->present, "present", "it differs from the backup, and would stay so");
+        return;
+    }
+    tool_complain("%s, and the restore cannot tell whether it would mix old and present registers, "
+                  "because %s",
+                  why,
+                  verdict == FAILED    ? "the comparison has failed"
+                  : verdict == DAMAGED ? "the backup is damaged and cannot be compared"
+                  : backup_lacks_buckets(invariants) ? "the backup has only some buckets"
+                                                     : "the token is only for some buckets");
 }
 
-static bool refuses_mix(const struct import *import, const struct sweep *sweep,
-                        struct backup_dir *dir)
+/* Only an exact restore of everything is sure to leave no present register. */
+static const char *remedy_for(const struct invariants *invariants, enum verdict verdict)
 {
-    struct mix mix = {0};
-    const bool is_known = compare(import, sweep, dir, &mix), mixed = is_mixed(&mix);
+    const struct arguments *arguments = &invariants->import->tool->arguments;
 
-    if (mixed) {
-        print_mix(import, &mix);
-    } else if (!is_known) {
-        tool_complain("%s, because the restore cannot tell whether it would mix old and present "
-                      "registers of transactions; try again, or accept that with --mix-registers",
-                      import->plans ? "warning: it would be refused" : "nothing was changed");
+    if (verdict == FAILED)
+        return "try again";
+    if (verdict == DAMAGED)
+        return "choose a backup that 'shoal backups --verify' finds intact";
+    if (lacks_buckets(invariants))
+        return "set ALL buckets back with --exact, from a backup of everything and with a token "
+               "for all buckets";
+    if (arguments->prefix)
+        return "set ALL buckets back with --exact and without --bucket and --prefix";
+    return arguments->bucket ? "set ALL buckets back with --exact and without --bucket"
+                             : "set ALL buckets back with --exact";
+}
+
+static bool refuses_mix(const struct invariants *invariants)
+{
+    const bool plans = invariants->import->plans;
+    struct mix mix = {0};
+    const enum verdict verdict = judge(invariants, &mix);
+
+    if (verdict != NO_MIX && !interrupted()) {
+        print_cause(invariants, verdict, &mix);
+        tool_complain("%s; %s, or give --mix-registers if no transaction connects the restored "
+                      "registers with those that stay",
+                      plans                      ? "warning: it would be refused"
+                      : invariants->is_postponed ? "no register was changed"
+                                                 : "nothing was changed",
+                      remedy_for(invariants, verdict));
     }
     buffer_fini(&mix.old.bucket);
     buffer_fini(&mix.old.key);
     buffer_fini(&mix.present.bucket);
     buffer_fini(&mix.present.key);
-    return (mixed || !is_known) && !import->plans;
+    return verdict != NO_MIX && !plans;
 }
 
-bool invariants_allow(const struct import *import, const struct sweep *sweep,
-                      struct backup_dir *dir)
+static bool may_have_registers(const struct invariants *invariants)
 {
-    const struct arguments *arguments = &import->tool->arguments;
-    const bool is_partial = !sweep_is_of_everything(sweep);
+    CLEANUP(listing_fini) struct listing listing = list_registers(invariants, SELECTED);
+    struct shoal_entry entry;
 
-    if (arguments->diff || (arguments->exact && !is_partial) ||
-        !may_use_transactions(&(struct patience){0}, import->tool))
+    return next_register(&listing, invariants->sweep, &entry) || !is_complete(&listing);
+}
+
+bool invariants_allow(struct invariants *invariants)
+{
+    const struct tool *tool = invariants->import->tool;
+    const struct arguments *arguments = &tool->arguments;
+    const bool is_copy = arguments->as && strcmp(arguments->as, arguments->bucket) != 0;
+    json_auto_t *hello = NULL;
+    bool is_whole;
+
+    if (arguments->diff || arguments->mix_registers || is_copy)
         return true;
-    if (is_partial) {
-        tool_complain("warning: this cluster uses transactions, and only some of its %s are "
-                      "restored; a transaction that also changed others is then torn",
-                      arguments->prefix ? "keys" : "buckets");
-    }
-    return arguments->mix_registers || !may_leave_registers(import, sweep) ||
-           !refuses_mix(import, sweep, dir);
+    hello = retry_ask_hello(&(struct patience){0}, tool);
+    if (!hello)
+        return false;
+    invariants->token_is_limited =
+        json_array_size(json_object_get(json_object_get(hello, "client"), "buckets")) > 0;
+    is_whole = !arguments->bucket && !lacks_buckets(invariants);
+    if (is_whole && arguments->exact)
+        return true;
+    invariants->has_transactions = may_use_transactions(&(struct patience){0}, tool);
+    if (!invariants->has_transactions && invariants->import->same_cluster)
+        return true;
+    if (may_have_registers(invariants))
+        return !refuses_mix(invariants);
+    invariants->is_postponed = !is_whole;
+    return true;
+}
+
+bool invariants_allow_register(struct invariants *invariants)
+{
+    bool refuses;
+
+    if (!invariants->is_postponed)
+        return true;
+    import_finish(invariants->import); /* The comparison uses the same connections. */
+    if (terminal_is(stderr))
+        terminal_erase_line();
+    refuses = invariants->import->stopped || refuses_mix(invariants);
+    invariants->is_postponed = false;
+    return !refuses;
 }

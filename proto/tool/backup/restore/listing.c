@@ -26,6 +26,10 @@ static int ask(struct listing *listing)
 
     request.options.set &= SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
     request.options.set |= listing->registers ? SHOAL_OPTION_REGISTERS : 0;
+    /* The `r` of a listing cannot span regions. Registers have their own quorum anyway. */
+    if (listing->registers &&
+        (request.options.r == SHOAL_GLOBAL_QUORUM || request.options.r == SHOAL_EACH_QUORUM))
+        request.options.set &= ~(uint32_t)SHOAL_OPTION_R;
     /* With this option, a listing also goes past registers that cannot be decided. */
     request.options.set |= listing->skips_deleted && !listing->registers ? 0 : SHOAL_OPTION_DELETED;
     r = retry_call(&listing->patience, listing->tool, &request, reply);

@@ -22,12 +22,7 @@ bool selection_has_bucket(const struct selection *selection, const struct export
 
 bool selection_has_key(const struct selection *selection, const struct export_key *key)
 {
-    return selection_has_bucket(selection, key) && selection_has_name(selection, key->key);
-}
-
-bool selection_has_name(const struct selection *selection, struct shoal_bytes key)
-{
-    return has_prefix(key, selection->prefix);
+    return selection_has_bucket(selection, key) && has_prefix(key->key, selection->prefix);
 }
 
 bool record_has_content(const struct backup_record *record)

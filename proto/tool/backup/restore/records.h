@@ -17,8 +17,6 @@ struct selection {
 
 bool selection_has_bucket(const struct selection *selection, const struct export_key *key);
 bool selection_has_key(const struct selection *selection, const struct export_key *key);
-/* Whether the key's name has the prefix, whatever its bucket. */
-bool selection_has_name(const struct selection *selection, struct shoal_bytes key);
 /* Whether the key existed, and could be read. A deleted register has neither values nor items. */
 bool record_has_content(const struct backup_record *record);
 

@@ -165,6 +165,37 @@ bool sweep_name_emptied(struct sweep *sweep, const struct tool *tool, struct bac
             name_emptied(sweep, tool, &records, true, ret_count));
 }
 
+static bool find_any_key(const struct tool *tool, bool registers, bool *found)
+{
+    CLEANUP(listing_fini)
+    struct listing listing = {.tool = tool, .registers = registers, .skips_deleted = true};
+    struct shoal_entry entry;
+
+    while (!*found && listing_next_page(&listing)) {
+        for (bool deleted; listing_next(&listing, &entry, &deleted);)
+            *found |= !deleted;
+    }
+    return !listing.failed;
+}
+
+/* The backup's count of keys does not tell, because it includes deleted registers. */
+bool sweep_would_erase_all(const struct sweep *sweep, const struct tool *tool,
+                           struct backup_dir *dir, bool *ret_would)
+{
+    CLEANUP(records_fini) struct records records = {0};
+    bool has_key = false;
+
+    *ret_would = false;
+    if (!records_open_preview(&records, dir, sweep->backup))
+        return false;
+    for (struct backup_record record; !has_key && records_next(&records, &record);
+         mem_free(record.key))
+        has_key = record_has_content(&record);
+    if (has_key || records.stopped || records.met_damage)
+        return !records.stopped;
+    return find_any_key(tool, false, ret_would) && find_any_key(tool, true, ret_would);
+}
+
 /* --- deleting --- */
 
 /* A key that is deleted already needs no consent. */

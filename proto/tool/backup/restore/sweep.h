@@ -38,6 +38,10 @@ bool sweep_is_of_everything(const struct sweep *sweep);
  * On failure, it prints the cause and returns false. */
 MUST_CHECK bool sweep_name_emptied(struct sweep *sweep, const struct tool *tool,
                                    struct backup_dir *dir, uint64_t *ret_count);
+/* Tells whether the backup has no key although the cluster has one. On failure, it prints the cause
+ * and returns false. */
+MUST_CHECK bool sweep_would_erase_all(const struct sweep *sweep, const struct tool *tool,
+                                      struct backup_dir *dir, bool *ret_would);
 /* Call these while the backup is read. sweep_note_bucket and sweep_note_key expect the name that
  * the bucket has in the cluster. */
 void sweep_note_bucket(struct sweep *sweep, struct shoal_bytes bucket);
