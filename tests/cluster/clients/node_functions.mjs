@@ -104,6 +104,13 @@ async function numbers() {
   await posts.registers.put('ann', ann);
   equal(String((await db.registers.get('posts', 'ann')).value), '{"id":1,"friend":2}');
 
+  // A replacer would be called for each byte of a Buffer.
+  const { stringify } = JSON, replacers = [];
+  JSON.stringify = (value, replacer) => (replacers.push(replacer), stringify(value, replacer));
+  await posts.registers.put('photo', { bytes: Buffer.alloc(3) });
+  JSON.stringify = stringify;
+  equal(replacers, [undefined]);
+
   BigInt.prototype.toJSON = function () { return String(this); };
   await posts.registers.modify('k', (post) => post);
   await posts.registers.put('count', 5n);
