@@ -16,8 +16,15 @@ Date.now = () => dateLead + time;
 globalThis.setTimeout = () => {}; // the rows say when a write expires
 
 function begin(order, write) {
-  write.place ??= order.placeOf(write.claim);
-  if (!write.place.times) void write.place.awaken({ submitted: time, deadline: time + write.timeoutMs });
+  const { claim } = write, times = { submitted: time, deadline: time + write.timeoutMs };
+  if (write.begun) return;
+  write.begun = true;
+  if (!claim || !order.takesFreeTurn(claim, times)) void (write.place ?? order.placeOf(claim)).awaken(times);
+}
+
+function end(order, { claim, place }, written, mayApply) {
+  if (claim) order.leave(claim, written, mayApply);
+  else place.leave(written, mayApply);
 }
 
 function call(order, method, terms, size, timeoutMs) {
@@ -25,7 +32,7 @@ function call(order, method, terms, size, timeoutMs) {
   const write = { key: KEY, value: puts ? Buffer.alloc(size) : undefined, timeoutMs };
   const shared = order.callOf(puts ? 'put' : 'delete', BUCKET, { ...OPTIONS[terms], overwrite: puts }, (row) => begin(order, row));
   if (method.endsWith('_many')) {
-    write.claim = order.claim(shared, BUCKET, write);
+    order.claim(shared, BUCKET, [Object.assign(write, { name: write.key.toString('latin1') })]);
   } else {
     write.place = order.join(shared, BUCKET, write);
     begin(order, write);
@@ -35,7 +42,7 @@ function call(order, method, terms, size, timeoutMs) {
 
 /** Each write has one effect, as soon as it has got its turn or has ended. */
 function effectOf(write) {
-  const { place, told } = write;
+  const { claim, told, place = claim.times ? { hasTurn: true } : write.begun && claim.place } = write;
   if (told || !place || !(place.hasTurn || place.ended)) return undefined;
   write.told = true;
   if (!place.result) return place.hasTurn ? 'send' : 'timeout';
@@ -52,8 +59,8 @@ function replay(title, lines) {
     const write = writes[id];
     if (numbers.length > 0) writes[id] = call(order, name, ...numbers.map(Number));
     else if (name === 'wake') begin(order, write);
-    else if (name === 'ok' || name === 'bare') write.place.leave({ siblings: 1, context: Buffer.from(name === 'ok' ? [id] : []) });
-    else write.place.leave(undefined, name === 'unknown');
+    else if (name === 'ok' || name === 'bare') end(order, write, { siblings: 1, context: Buffer.from(name === 'ok' ? [id] : []) });
+    else end(order, write, undefined, name === 'unknown');
     const got = writes.flatMap((each, number) => [effectOf(each) ?? []].flat().map((effect) => `${number}=${effect}`));
     equal(got.join(' '), effects, `row ${title}: after '${event}', got '${got.join(' ')}' instead of '${effects}'`);
   }

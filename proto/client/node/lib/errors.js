@@ -76,11 +76,15 @@ export async function failInCaller(error, mayApply, names) {
   await null;
   const copy = copyOf(error, mayApply);
   Error.captureStackTrace(copy, failInCaller);
-  if (names) {
-    // Loggers print what is enumerable, and a key may be a secret, such as the id of a session.
-    Object.defineProperties(copy, { bucket: { value: String(names[0]), enumerable: true }, key: { value: names[1] } });
-  }
-  throw copy;
+  throw names ? withNames(copy, names) : copy;
+}
+
+/**
+ * Loggers print what is enumerable, and a key may be a secret, such as the id of a session.
+ * @param {ShoalError} error @param {Buffer[]} names bucket and key
+ */
+export function withNames(error, [bucket, key]) {
+  return Object.defineProperties(error, { bucket: { value: String(bucket), enumerable: true }, key: { value: key } });
 }
 
 /** @param {Buffer} bucket @param {Buffer} key @param {any} cause what the codec has thrown */

@@ -77,8 +77,9 @@ function sizeOf(quorum, replicas) {
 /**
  * Changes the options of one request to a node, if their level is sloppy or stands beside a quorum.
  * @param {string} method @param {Options} options @param {number} [replicas] of each key, in this region
+ * @param {boolean} [hasContext] in a batch, it is not among these options
  */
-export function spellOutLevel(method, options, replicas = USUAL_REPLICAS) {
+export function spellOutLevel(method, options, replicas = USUAL_REPLICAS, hasContext = Boolean(options.context)) {
   if (options.consistency !== 'sloppy_quorum' && !namesQuorum(options)) return;
   const [nodes, owners] = LEVELS[options.consistency];
   const isWeak = owners === 0 || owners === 1;
@@ -88,7 +89,7 @@ export function spellOutLevel(method, options, replicas = USUAL_REPLICAS) {
   if (['list', 'scan', 'drop'].includes(method)) options.r ??= isWeak ? nodes : owners;
   if (method === 'list' || method === 'scan') return;
   // The node may read for these writes, and would otherwise do so at the default level.
-  if (isWeak && (method === 'change' || options.overwrite || (method === 'delete' && !options.context))) {
+  if (isWeak && (method === 'change' || options.overwrite || (method === 'delete' && !hasContext))) {
     options.r ??= nodes;
     options.pr ??= owners;
   }

@@ -46,15 +46,13 @@ export class Window {
 
 /**
  * Calls that wait for their turn.
- * @template {{submitted: number, deadline: number, servedBefore: number, bundle?: object}} T
+ * @template {{submitted: number, deadline: number, servedBefore: number}} T
  */
 export class Queue {
   /** The queued items begin at the index #first. @type {T[]} */
   #items = [];
   #first = 0;
   #served = 0;
-  /** That of the item which was taken last. @type {object | undefined} */
-  #bundle;
 
   get size() {
     return this.#items.length - this.#first;
@@ -63,12 +61,6 @@ export class Queue {
   /** @returns {T | undefined} */
   get oldest() {
     return this.#items[this.#first];
-  }
-
-  /** Whether the next item belongs to the bundle of the last one. It then needs no room of its own. */
-  get hasFollower() {
-    const bundle = this.#bundle;
-    return bundle !== undefined && this.size > 0 && (this.oldest?.bundle === bundle || this.#items.at(-1)?.bundle === bundle);
   }
 
   /** @param {T} item */
@@ -90,10 +82,7 @@ export class Queue {
     const { submitted, deadline, servedBefore } = this.#items[this.#first];
     const [timeout, waited, served] = [deadline - submitted, time - submitted, this.#served++ - servedBefore];
     const newestFirst = 2 * waited > timeout && (8 * waited > 7 * timeout || 4 * waited * this.size > 3 * timeout * served);
-    const takesNewest = this.hasFollower ? this.oldest?.bundle !== this.#bundle : newestFirst;
-    const item = takesNewest ? /** @type {T} */ (this.#items.pop()) : this.takeOldest();
-    this.#bundle = item.bundle;
-    return item;
+    return newestFirst ? /** @type {T} */ (this.#items.pop()) : this.takeOldest();
   }
 
   takeOldest() {

@@ -7,7 +7,6 @@ import { Lanes } from './schedule.js';
 
 /** @import { Key } from './cluster.js' */
 /** @import { ShoalError } from './errors.js' */
-/** @import { Options } from './options.js' */
 /** @import { Request, Schedule } from './schedule.js' */
 
 // A register keeps the last outcome of 128 callers. With more, a repeated write could find its own gone.
@@ -72,13 +71,11 @@ export class RegisterWrite {
       { submitted, deadline, servedBefore: 0, slot: -1, start: () => schedule.add(request), expire: () => request.expire() });
   }
 
-  /** Completes the options of an attempt. @param {Options} sent @param {boolean} retry @param {number} unixMs */
-  identify(sent, retry, unixMs) {
-    sent.retry = retry;
-    if (sent.request_id) return;
+  /** Draws the id at the first attempt, when a node has told the time. @param {number} unixMs */
+  id(unixMs) {
     const ms = Math.max(unixMs, Math.floor(now() + this.#callers.offsetMs), this.#afterMs + 1);
     const caller = this.#borrowed ?? (this.#caller ??= this.#callers.take());
-    sent.request_id = this.#id ??= caller.nextId(ms);
+    return this.#id ??= caller.nextId(ms);
   }
 
   /** Whether a first attempt has failed only for the age of its id. @param {ShoalError} error */

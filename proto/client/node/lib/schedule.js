@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Limits the requests that are under way, and ends those whose time is over. Its timer keeps the
+// Limits the keys that are under way, and ends the requests whose time is over. Its timer keeps the
 // process alive only while there are requests.
 import { now } from './clock.js';
 import { CALLS_MAX, Queue } from './pacing.js';
 import { Slots } from './slots.js';
 
-/** @typedef {{submitted: number, deadline: number, servedBefore: number, slot: number, bundle?: object, start(): void, expire(): void}} Request */
+/** @typedef {{submitted: number, deadline: number, servedBefore: number, slot: number, keys?: number, start(): void, expire(): void}} Request */
 
 const GRACE_MS = 500; // how long the client waits past the deadline for the node's own answer
 const SLEEP_MS_MAX = 250; // timers stop while the machine is suspended
@@ -30,8 +30,7 @@ export class Schedule {
   #timer;
   #closed = false;
   #limit;
-  /** That of the request which was started last. @type {object | undefined} */
-  #bundle;
+  #keys = 0; // of the active requests; the last batch may take them past the limit
 
   constructor(limit = CALLS_MAX) {
     this.#limit = limit;
@@ -43,14 +42,15 @@ export class Schedule {
 
   /** @param {Request} request */
   add(request) {
-    if (this.#active.size < this.#limit || (request.bundle && request.bundle === this.#bundle)) this.#start(request);
+    if (this.#keys < this.#limit) this.#start(request);
     else this.#queue.push(request);
   }
 
   /** @param {Request} request */
   remove(request) {
     if (!this.#active.take(request.slot)) return;
-    while (this.#queue.size > 0 && (this.#active.size < this.#limit || this.#queue.hasFollower)) {
+    this.#keys -= request.keys ?? 1;
+    while (this.#queue.size > 0 && this.#keys < this.#limit) {
       const time = now();
       const next = this.#queue.next(time);
       if (time < next.deadline) this.#start(next);
@@ -79,7 +79,7 @@ export class Schedule {
     // The timer comes round before the grace of a new request ends.
     this.#timer ??= setTimeout(() => this.#sweep(), SLEEP_MS_MAX);
     request.slot = this.#active.add(request);
-    this.#bundle = request.bundle;
+    this.#keys += request.keys ?? 1;
     request.start();
   }
 

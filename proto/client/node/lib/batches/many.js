@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// getMany, putMany and deleteMany. Each key is a request of its own, whose attempts share batches with
-// others (gatherer.js). All arguments are checked before the first is sent.
+// getMany, putMany and deleteMany. They check all arguments, and then work through the keys in slices.
 import { inspect } from 'node:util';
 import { isUint8Array } from 'node:util/types';
-import { batcher } from './bundle.js';
+import { Row } from './row.js';
+import { BULK_KEYS, collector, sendRows } from './slice.js';
 import { isContext } from '../contexts.js';
 import { withCounts } from '../counts.js';
 import { ShoalError, errorOf, warn } from '../errors.js';
-import { checkTimeout, protocolOptions, splitOptions, toBytes } from '../options.js';
+import { checkTimeout, protocolOptions, toBytes } from '../options.js';
 
 /** @import { Data } from '../../index.js' */
 /** @import { Options } from '../options.js' */
 /** @import { Request } from '../request.js' */
-/** @import { Claim, WriteOrder } from '../write_order.js' */
-/** @typedef {{key: Buffer, value?: Buffer, own: Options, claim?: Claim, running?: Promise<unknown>}} Item */
+/** @import { WriteOrder } from '../write_order.js' */
+/** @import { ManyCall } from './slice.js' */
 
 const SLICE_KEYS = 1000; // the most keys under way; this many failures in a row end the call
 const SLICE_BYTES = 8 << 20;
@@ -34,20 +34,18 @@ export function entryOf(entry) {
   throw new TypeError('an entry must be [key, value] or [key, value, context]');
 }
 
-/** @param {'get' | 'put' | 'delete'} method @param {any} given @param {Options} shared @returns {Item} */
+/** @param {'get' | 'put' | 'delete'} method @param {any} given @param {Options} shared @returns {Row} */
 function itemOf(method, given, shared) {
   if (method === 'put') {
     const [key, value, context] = entryOf(given);
     if (shared.overwrite && given.length === 3 && (context === undefined || context === null)) {
       throw new TypeError(`an entry with the context ${context} would overwrite its key; give a context, or write [key, value]`);
     }
-    return {
-      key: toBytes('key', key, 1, 1024), value: toBytes('value', value, 0, 8 << 20), own: protocolOptions(method, { context }),
-    };
+    return new Row(key, toBytes('value', value, 0, 8 << 20), context === undefined ? undefined : protocolOptions(method, { context }));
   }
-  if (method === 'get' || !Array.isArray(given)) return { key: toBytes('key', given, 1, 1024), own: {} };
+  if (method === 'get' || !Array.isArray(given)) return new Row(given);
   if (given.length > 2) throw new TypeError('a key to delete must be key or [key, context]');
-  return { key: toBytes('key', given[0], 1, 1024), own: protocolOptions(method, { context: given[1] }) };
+  return new Row(given[0], undefined, protocolOptions(method, { context: given[1] }));
 }
 
 /**
@@ -66,13 +64,13 @@ function checkForContexts(entries) {
 
 /**
  * For each row, the row that is sent in its place: the last later one that replaces its key, or itself.
- * @param {Item[]} rows @param {Options} options
+ * @param {Row[]} rows @param {Options} options
  */
 function winnersOf(rows, { overwrite, lww }) {
-  /** @type {Map<string, Item>} */
+  /** @type {Map<string, Row>} */
   const last = new Map();
   return [...rows].reverse().map((row) => {
-    const name = row.key.toString('latin1');
+    const { name } = row;
     if (!last.has(name) && (lww || (overwrite && !('context' in row.own)))) last.set(name, row);
     return last.get(name) ?? row;
   }).reverse();
@@ -80,7 +78,7 @@ function winnersOf(rows, { overwrite, lww }) {
 
 /**
  * Whether the nodes may find a row's value too large, although they take that of its winner.
- * @param {Item} row @param {Item} winner @param {number} valueBytesMax
+ * @param {Row} row @param {Row} winner @param {number} valueBytesMax
  */
 function exceeds(row, winner, valueBytesMax) {
   return (row.value?.length ?? 0) > Math.max(valueBytesMax, winner.value?.length ?? 0);
@@ -88,7 +86,7 @@ function exceeds(row, winner, valueBytesMax) {
 
 /**
  * The outcome of a row, given that of its winner. A result is copied, because a bucket handle decodes it in place.
- * @param {Item} row @param {Item} winner @param {any} outcome @param {number} valueBytesMax
+ * @param {Row} row @param {Row} winner @param {any} outcome @param {number} valueBytesMax
  */
 function shareOf(row, winner, outcome, valueBytesMax) {
   if (outcome instanceof Error) return outcome;
@@ -97,7 +95,7 @@ function shareOf(row, winner, outcome, valueBytesMax) {
   return errorOf('too_large', `value has ${size} bytes, but the nodes' setting value_bytes_max allows ${valueBytesMax}`);
 }
 
-/** @param {Item[]} items */
+/** @param {Row[]} items */
 function* slices(items) {
   for (let first = 0, end = 0; first < items.length; first = end) {
     for (let bytes = 0; end < items.length && end - first < SLICE_KEYS && bytes < SLICE_BYTES; end++) {
@@ -112,14 +110,14 @@ function isFailure(result) {
   return result instanceof ShoalError && result.code !== 'conflict';
 }
 
-/** The result or the error of each item. @param {Item[]} items @param {(item: Item) => Promise<unknown>} run */
-export async function settle(items, run) {
+/** The result or the error of each item. @param {Row[]} items @param {(slice: Row[]) => Promise<unknown[]>} send */
+export async function settle(items, send) {
   /** @type {any[]} */
   const results = [];
   for (const slice of slices(items)) {
     const hopeless = results.length >= SLICE_KEYS && results.slice(-SLICE_KEYS).every(isFailure);
     results.push(...hopeless ? Array(slice.length).fill(errorOf('not_sent', 'a thousand keys before this one have failed'))
-      : await Promise.all(slice.map(run)));
+      : await send(slice));
   }
   return results;
 }
@@ -127,21 +125,22 @@ export async function settle(items, run) {
 /**
  * Ends the writes that the call has not reached. A later call may have pulled some of them forward, or have taken
  * their places, and those get their real results.
- * @param {WriteOrder} order @param {Item[]} rows @param {Item[]} items @param {any[]} results
- * @param {(item: Item) => Promise<unknown>} run
+ * @param {WriteOrder} order @param {Row[]} rows @param {Row[]} items @param {any[]} results
+ * @param {ManyCall} call
  */
-async function settleDormant(order, rows, items, results, run) {
+async function settleDormant(order, rows, items, results, call) {
   for (const row of rows) {
-    const place = row.claim && order.placeOf(row.claim);
-    place?.leave();
-    if (!place?.result) row.claim = undefined;
+    const place = row.claim && !row.running ? order.placeOf(row.claim) : undefined;
+    if (!place || place.hasTurn) continue; // with the turn, it has just been pulled
+    place.leave();
+    if (!place.result) row.claim = undefined;
   }
   for (const [index, item] of items.entries()) {
-    if (results[index].code === 'not_sent' && (item.running || item.claim)) results[index] = await run(item);
+    if (results[index].code === 'not_sent' && (item.running || item.claim)) [results[index]] = await sendRows(call, [item]);
   }
 }
 
-/** @param {Item[]} items @param {any[]} results @param {boolean} writes */
+/** @param {Row[]} items @param {any[]} results @param {boolean} writes */
 export function throwIfFailed(items, results, writes) {
   const errors = results.filter((each) => each instanceof ShoalError);
   if (errors.length === 0) return;
@@ -162,37 +161,28 @@ export function throwIfFailed(items, results, writes) {
 export async function many(newRequest, method, bucket, given, options) {
   const name = toBytes('bucket', bucket, 1, 255);
   const shared = protocolOptions(`${method}Many`, options);
-  const withContext = splitOptions(shared)[1]; // nothing is read then
   const entries = several(given);
   if (method === 'delete') checkForContexts(entries);
   const rows = entries.map((each) => itemOf(method, each, shared));
   checkTimeout(shared.timeout_ms ?? 1);
   if (rows.length === 0) return [];
-  const optionsOf = (/** @type {Item} */ { own }) => 'context' in own ? { ...withContext, ...own } : { ...shared };
-  const batch = batcher(rows.length);
-  const first = newRequest([name, rows[0].key], { ...shared });
-  const { order } = first;
-  const begin = (/** @type {Item} */ item) => {
-    const { key, value, claim } = item;
-    const place = claim && order.placeOf(claim);
-    item.claim = undefined; // so that the place is freed when the write has ended
-    const request = newRequest([name, key], optionsOf(item));
-    batch(request, key.length + (value?.length ?? 0));
-    return (value ? request.put(value, place) : method === 'get' ? request.get() : request.delete(place)).catch((error) => error);
+  /** @type {ManyCall} */
+  const call = {
+    newRequest: (key) => newRequest([name, key], { ...shared }), method, options: shared, isBulk: rows.length >= BULK_KEYS,
+    readsFirst: method === 'delete' || Boolean(shared.overwrite),
   };
-  const run = (/** @type {Item} */ item) => item.running ??= begin(item);
-  const repeats = method === 'put' && new Set(rows.map(({ key }) => key.toString('latin1'))).size < rows.length;
+  const first = call.newRequest(rows[0].key);
+  const { order } = first;
+  const repeats = method === 'put' && new Set(rows.map((row) => row.name)).size < rows.length;
   let winners = repeats ? winnersOf(rows, { overwrite: shared.overwrite }) : rows;
   // All keys are claimed at once, so that no later call can overtake those of the later slices.
-  const call = order.callOf(method, name, shared, run);
-  for (const [index, row] of rows.entries()) {
-    if (call && row === winners[index] && !('context' in row.own)) row.claim = order.claim(call, name, row);
-  }
+  const turns = order.callOf(method, name, shared, collector((pulled) => sendRows(call, pulled)));
+  if (turns) order.claim(turns, name, rows.filter((row, index) => row === winners[index] && !('context' in row.own)));
   // The bucket's default needs a connection. If there is none, the puts fail for themselves.
   if (repeats && await first.isLww().catch(() => false)) winners = winnersOf(rows, { lww: true });
-  const items = rows.filter((row, index) => row === winners[index]);
-  let results = await settle(items, run);
-  await settleDormant(order, rows, items, results, run);
+  const items = repeats ? rows.filter((row, index) => row === winners[index]) : rows;
+  let results = await settle(items, (slice) => sendRows(call, slice));
+  if (turns) await settleDormant(order, rows, items, results, call);
   if (items.length < rows.length) {
     const byItem = new Map(items.map((item, index) => [item, results[index]]));
     if (winners.some((winner, index) =>

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// getMany, putMany and deleteMany of registers. As in many.js, each key is a request of its own, and
-// all arguments are checked before the first is sent.
+// getMany, putMany and deleteMany of registers. As in many.js, all arguments are checked before the first key is sent.
 import { ShoalError, errorOf } from '../errors.js';
 import { refuseOwnWrite } from '../functions.js';
-import { batcher } from './bundle.js';
 import { several, settle, throwIfFailed } from './many.js';
+import { Row } from './row.js';
+import { BULK_KEYS, sendRows } from './slice.js';
 import { checkTimeout, protocolOptions, toBytes, toInt64 } from '../options.js';
 import { RegisterWrite } from '../register_write.js';
 
 /** @import { Data } from '../../index.js' */
 /** @import { Answer } from '../connection.js' */
-/** @import { Item } from './many.js' */
+/** @import { ManyCall } from './slice.js' */
 /** @import { Options } from '../options.js' */
 /** @import { Callers } from '../register_write.js' */
 /** @import { Request } from '../request.js' */
@@ -27,33 +27,42 @@ function conditionOf(rest) {
   return rest.length > 0 ? { if_match: toInt64('a version', rest[0]) } : {};
 }
 
-/** @param {Method} method @param {any} given @returns {Item} */
+/** @param {Method} method @param {any} given @returns {Row} */
 function itemOf(method, given) {
   if (method === 'register_put') {
     const [key, value, ...rest] = registerEntryOf(given);
-    return { key: toBytes('key', key, 1, 1024), value: toBytes('value', value, 0, 8 << 20), own: conditionOf(rest) };
+    return new Row(key, toBytes('value', value, 0, 8 << 20), conditionOf(rest));
   }
   const hasVersion = method === 'register_delete' && Array.isArray(given);
   if (hasVersion && given.length !== 2) throw new TypeError('a key to delete must be key or [key, version]');
   const [key, ...rest] = hasVersion ? given : [given];
-  return { key: toBytes('key', key, 1, 1024), own: conditionOf(rest) };
+  return new Row(key, undefined, conditionOf(rest));
 }
 
 /**
- * Makes a write wait until the earlier one of its key has ended, with all its attempts.
- * @param {(item: Item) => Promise<unknown>} run
+ * Makes a write wait until the earlier one of its key has ended, with all its attempts. So the first writes of all
+ * keys are sent, then the second ones, and so on.
+ * @param {ManyCall} call @param {Row[]} items
+ * @param {Set<string>} inDoubt collects the keys with a failed write that may still apply
  */
-function inOrder(run) {
-  /** @type {Map<string, Promise<unknown>>} */
-  const latest = new Map();
-  return (/** @type {Item} */ item) => {
-    const name = item.key.toString('latin1');
-    const result = latest.get(name)?.then((earlier) =>
-      earlier instanceof ShoalError && (earlier.mayApply || earlier.code === 'not_sent')
-        ? errorOf('not_sent', 'an earlier write of the key may still apply') : run(item)) ?? run(item);
-    latest.set(name, result);
-    return result;
-  };
+async function writeInOrder(call, items, inDoubt) {
+  /** @type {Row[][]} */
+  const rounds = [];
+  /** @type {Map<string, number>} */
+  const counts = new Map();
+  for (const item of items) {
+    const round = counts.get(item.name) ?? 0;
+    counts.set(item.name, round + 1);
+    (rounds[round] ??= []).push(item);
+  }
+  for (const round of rounds) {
+    await sendRows(call, inDoubt.size > 0 ? round.filter((item) => !inDoubt.has(item.name)) : round);
+    for (const item of round) {
+      item.outcome ??= errorOf('not_sent', 'an earlier write of the key may still apply');
+      if (item.outcome instanceof ShoalError && item.outcome.mayApply) inDoubt.add(item.name);
+    }
+  }
+  return items.map(({ outcome }) => outcome);
 }
 
 /**
@@ -66,21 +75,25 @@ function inOrder(run) {
 export async function manyRegisters({ newRequest, callers }, method, resultOf, bucket, given, options) {
   const name = toBytes('bucket', bucket, 1, 255);
   const shared = protocolOptions(`${method}Many`, options);
-  const unconditional = Object.fromEntries(Object.entries(shared).filter(([option]) => !option.startsWith('if_')));
+  const isCondition = (/** @type {[string, unknown]} */ [option]) => option.startsWith('if_');
+  const unconditional = Object.fromEntries(Object.entries(shared).filter((option) => !isCondition(option)));
+  const conditions = Object.fromEntries(Object.entries(shared).filter(isCondition));
   const items = several(given).map((each) => itemOf(method, each));
   checkTimeout(shared.timeout_ms ?? 1);
   if (method !== 'register_get') {
     refuseOwnWrite(callers, (own) => own.bucket.equals(name) && items.some(({ key }) => key.equals(own.key)));
   }
   const caller = method === 'register_get' ? undefined : callers.take();
-  const batch = batcher(items.length);
-  const run = (/** @type {Item} */ { key, value, own }) => {
-    const request = newRequest([name, key], 'if_match' in own ? { ...unconditional, ...own } : { ...shared });
-    batch(request, key.length + (value?.length ?? 0));
-    return request.register(method, value ? [value] : [], resultOf, caller && new RegisterWrite(callers, caller))
-      .catch((error) => error);
+  for (const item of items) {
+    if (!('if_match' in item.own)) item.own = conditions;
+  }
+  /** @type {ManyCall} */
+  const call = {
+    newRequest: (key) => newRequest([name, key], { ...unconditional }), method, options: unconditional,
+    isBulk: items.length >= BULK_KEYS, resultOf, newWrite: caller && (() => new RegisterWrite(callers, caller)),
   };
-  const results = await settle(items, caller ? inOrder(run) : run);
+  const inDoubt = new Set();
+  const results = await settle(items, (slice) => caller ? writeInOrder(call, slice, inDoubt) : sendRows(call, slice));
   if (caller) callers.free.push(caller);
   throwIfFailed(items, results, Boolean(caller));
   return results;
