@@ -64,7 +64,7 @@ def fail_write_once(proxies, key, error):
 
 
 def options_in_batch(proxies, method, key):
-    options, = (element[-1] for params in heard(proxies, method) for element in params[1] if element[0] == key)
+    options, = (each[-1] for params in heard(proxies, method) for each in params[1] if each[0] == key)
     return options
 
 

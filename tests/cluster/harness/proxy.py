@@ -95,9 +95,9 @@ class Proxy:
                     self.swallowed.append(method)
                     continue
                 self.requests.append((method, params))
-                if method.endswith('_many'):
-                    batches[msgid] = [each[0] if isinstance(each, list) else each for each in params[1]]
                 fault = self.faults.get(method)
+                if method.endswith('_many') and not fault:  # the client may use its msgid again
+                    batches[msgid] = [each[0] if isinstance(each, list) else each for each in params[1]]
                 if fault is WITHHOLD:
                     break
                 if isinstance(fault, bytes):
