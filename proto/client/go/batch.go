@@ -7,13 +7,13 @@ package shoal
 
 import (
 	"context"
-	"sort"
 	"sync"
 )
 
 const (
 	batchKeysMax                   = 1000
 	batchBytesMax, elementBytesMax = 256 << 10, 64 << 10
+	elementBytesExtra              = 56 // about what a member takes beyond its size
 )
 
 // An Item is one key of a write of many keys. A delete ignores its Value, but warns of one that
@@ -113,7 +113,8 @@ type member struct {
 	mayApply bool
 	alone    bool
 	index    int         // among the items of the call
-	place    *writePlace // nil if it takes no turn
+	place    *writePlace // nil if it takes no turn, or has found it free
+	claim    *claim      // set if it has found its turn free
 	answer   value
 	unfit    string
 	err      *Error
@@ -129,7 +130,10 @@ func (m *member) context() []byte {
 func (m *member) size() int { return len(m.Key) + len(m.Value) + len(m.context()) }
 
 func checkMembers(m *method, items []Item, allowed optionSet) *Error {
-	named := map[string]bool{}
+	var named map[string]bool
+	if m.writes {
+		named = make(map[string]bool, len(items))
+	}
 	for _, item := range items {
 		err := checkSize("a key", item.Key, keyBytesMax)
 		if err == nil && m.hasValue {
@@ -169,7 +173,9 @@ func many[T any](first *request, err *Error, m *method, items []Item, allowed op
 	}
 	var pulled sync.WaitGroup
 	claims := first.claimAll(m, items, func(p *writePlace) {
-		call.sendAlone(&pulled, first.anew(), newMember(m, items, p.index, p), note)
+		each := newMember(m, items, p.index)
+		each.place = p
+		call.sendAlone(&pulled, first.anew(), &each, note)
 	})
 	var outage *Error
 	for begin := 0; begin < len(items); begin += batchKeysMax {
@@ -212,8 +218,16 @@ func (c manyCall[T]) sendAlone(running *sync.WaitGroup, whole *request, each *me
 	go func() {
 		defer running.Done()
 		got, err := c.single(&r, each.place)
+		r.leaveFreeTurn(each, &got, err)
 		note(each, got, err)
 	}()
+}
+
+// leaveFreeTurn does nothing for other members. The result is a pointer.
+func (r *request) leaveFreeTurn(m *member, result any, err *Error) {
+	if m.claim != nil {
+		r.client.order.leaveFreeTurn(keyName{r.bucket, m.Key}, m.claim, *result.(*Written), err)
+	}
 }
 
 // sendTogether sends nothing during an outage. It returns that, or one that has just begun.
@@ -223,16 +237,18 @@ func (c manyCall[T]) sendTogether(whole *request, members []*member, outage *Err
 		outage = whole.sendBatches(c.method, members)
 	}
 	var running sync.WaitGroup
+	var r request // It escapes to the heap, so all members use the same.
 	for _, each := range members {
 		if each.alone {
 			c.sendAlone(&running, whole, each, note)
 			continue
 		}
-		r := whole.forMember(each)
+		r = whole.forMember(each)
 		got, err := parse(&r, each.answer, each.err, c.read)
 		if written, ok := any(&got).(*Written); ok && each.place != nil {
 			*written, err = each.place.endInBatch(*written, err)
 		}
+		r.leaveFreeTurn(each, &got, err)
 		note(each, got, err)
 	}
 	running.Wait()
@@ -261,8 +277,8 @@ func (c manyCall[T]) sendBeside(whole *request, members []*member, note func(*me
 	}
 }
 
-func newMember(m *method, items []Item, index int, p *writePlace) *member {
-	each := &member{Item: items[index], index: index, place: p}
+func newMember(m *method, items []Item, index int) member {
+	each := member{Item: items[index], index: index}
 	if !m.hasValue {
 		each.Value = nil
 	}
@@ -281,7 +297,7 @@ func (r *request) claimAll(m *method, items []Item, pull func(*writePlace)) []cl
 			if claims[i].keyWrite = (keyWrite{writeCall: call, index: i}); m.hasValue {
 				claims[i].size = len(item.Value)
 			}
-			r.client.order.addClaim(keyName{r.bucket, item.Key}, &claims[i])
+			r.client.order.addClaim(keyName{r.bucket, item.Key}, &claims[i], least(len(items), batchKeysMax))
 		}
 	}
 	return claims
@@ -306,10 +322,15 @@ func (r *request) reach(m *method, items []Item, begin int, claims []claim, outa
 			s.outage = contextError(r.ctx)
 		}
 	}
+	members := make([]member, len(items)-begin)
 	for index := begin; index < len(items); index++ {
-		each, group := newMember(m, items, index, nil), &s.ready
-		if each.err = s.outage; claims != nil && claims[index].writeCall != nil {
-			each.place = order.placeOf(keyName{r.bucket, each.Key}, &claims[index])
+		each, group := &members[index-begin], &s.ready
+		*each = newMember(m, items, index)
+		name, takesTurn := keyName{r.bucket, each.Key}, claims != nil && claims[index].writeCall != nil
+		if each.err = s.outage; takesTurn && order.takesFreeTurn(name, &claims[index], &r.term) {
+			each.claim = &claims[index]
+		} else if takesTurn {
+			each.place = order.placeOf(name, &claims[index])
 			switch p := each.place; {
 			case p.awake:
 				continue
@@ -441,8 +462,10 @@ func (r *request) group(l *layout, m *method, members []*member) (batches []*bat
 			continue
 		}
 		owners = l.appendOwners(owners[:0], r.bucket, each.Key, m.register)
-		if len(ranks) > 0 {
-			sort.SliceStable(owners, func(i, j int) bool { return ranks[owners[i]].before(ranks[owners[j]]) })
+		for i := 1; len(ranks) > 0 && i < len(owners); i++ { // The package sort would allocate for each key.
+			for j := i; j > 0 && ranks[owners[j]].before(ranks[owners[j-1]]); j-- {
+				owners[j], owners[j-1] = owners[j-1], owners[j]
+			}
 		}
 		best := owners[:1]
 		for !m.goesToFirstOwner() && len(best) < len(owners) && ranks[owners[len(best)]] == ranks[best[0]] {
@@ -494,7 +517,7 @@ func (r *request) runBatches(l *layout, single *method, members []*member) {
 	for _, b := range r.group(l, single, members) {
 		part := *r
 		part.preferred, part.caller = b.owners, nil
-		part.more, part.moreCount = appendMembers(single, b.members), 1
+		part.more, part.moreCount = b.encode(single), 1
 		running.Add(1)
 		go func(members []*member) {
 			defer running.Done()
@@ -504,9 +527,9 @@ func (r *request) runBatches(l *layout, single *method, members []*member) {
 	running.Wait()
 }
 
-func appendMembers(single *method, members []*member) []byte {
-	b := appendArray(nil, len(members))
-	for _, each := range members {
+func (whole *batch) encode(single *method) []byte {
+	b := appendArray(make([]byte, 0, whole.bytes+elementBytesExtra*len(whole.members)), len(whole.members))
+	for _, each := range whole.members {
 		if !single.writes {
 			b = appendBytes(b, each.Key)
 			continue
@@ -544,8 +567,10 @@ func (r *request) runBatch(m *method, members []*member) {
 	results.each(func(result value) {
 		each := members[0]
 		members = members[1:]
-		if each.unfit, each.mayApply = r.unfit, m.writes; result.get("error") == nil {
-			each.answer = result.detached()
+		if each.unfit, each.mayApply = r.unfit, m.writes; result.number(kindMap) > 1 || result.get("error") == nil {
+			if each.answer = result; !r.halved { // The caller gets nothing of the read before a write.
+				each.answer = result.detached()
+			}
 		} else if each.err = parseError(result.get("error")); each.err == nil {
 			each.err = malformed()
 		} else {

@@ -35,7 +35,7 @@ func (r *replayedRow) call(method string, id int, numbers []int) {
 	}
 	call.pull = func(p *writePlace) { w.held = p }
 	if r.writes[id], w.keyWrite = w, (keyWrite{writeCall: call, size: numbers[1]}); strings.HasSuffix(method, "_many") {
-		r.order.addClaim(replayedKey, &w.claim)
+		r.order.addClaim(replayedKey, &w.claim, 0)
 	} else {
 		w.held = r.order.lineOf(replayedKey).add(w.keyWrite)
 		w.held.awaken(term{r.at, r.at + w.timeout})

@@ -67,11 +67,12 @@ type keyWrite struct {
 }
 
 // A claim holds the position of a batch's write behind the line of its key. It needs far less memory than
-// a line and a place, and gets those only when some call reaches the key.
+// a line and a place, and gets those only when another write of the key is in its way, or has to wait for it.
 type claim struct {
 	keyWrite
 	earlier *claim // of the same key
 	place   *writePlace
+	holds   *term // set if it has taken the turn without a place
 }
 
 // A writePlace is one write in the line of its key. A write of a batch is dormant until the batch
@@ -112,11 +113,12 @@ func (o *options) terms() *terms {
 	return &its
 }
 
-func (w *writeOrder) addClaim(name keyName, c *claim) {
+// addClaim makes room for so many claims, if it is the first.
+func (w *writeOrder) addClaim(name keyName, c *claim, room int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.claims == nil {
-		w.claims = map[keyName]*claim{}
+		w.claims = make(map[keyName]*claim, room)
 	}
 	c.earlier, w.claims[name] = w.claims[name], c
 }
@@ -136,13 +138,40 @@ func (w *writeOrder) lineOf(name keyName) *writeLine {
 		if c.place = l.add(c.keyWrite); later != nil {
 			l.places.MoveBefore(c.place.element, later)
 		}
-		later = c.place.element
+		if later = c.place.element; c.holds != nil { // It is the earliest.
+			l.holder, l.begunAt = c.place, c.holds.submitted
+			c.place.awake, c.place.term, c.place.leads = true, *c.holds, c.deletes
+		}
 		c, c.earlier = c.earlier, nil // Otherwise each batch would keep all claims of the one before it.
 	}
+	w.dropClaims(name)
+	return l
+}
+
+func (w *writeOrder) dropClaims(name keyName) {
 	if delete(w.claims, name); len(w.claims) == 0 {
 		w.claims = nil // A map never gives its memory back.
 	}
-	return l
+}
+
+// takesFreeTurn gives the claim the turn, if no earlier write of its key is left. The mutex is held.
+func (w *writeOrder) takesFreeTurn(name keyName, c *claim, t *term) bool {
+	if c.place == nil && c.earlier == nil && w.lines[name] == nil {
+		c.holds = t
+	}
+	return c.holds != nil
+}
+
+// leaveFreeTurn ends a write that has taken such a turn.
+func (w *writeOrder) leaveFreeTurn(name keyName, c *claim, written Written, err *Error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if c.place == nil && w.claims[name] == c {
+		w.dropClaims(name)
+	} else {
+		p := w.placeOf(name, c)
+		p.line.leave(p, written, err)
+	}
 }
 
 // placeOf hands the place of a claim to its batch. The mutex is held.

@@ -19,6 +19,8 @@ func writesInLine(c *Client) int {
 	defer c.order.mu.Unlock()
 	if l := c.order.lines[keyName{"b", "k"}]; l != nil {
 		return l.places.Len()
+	} else if only := c.order.claims[keyName{"b", "k"}]; only != nil && only.holds != nil {
+		return 1
 	}
 	return 0
 }
@@ -142,7 +144,7 @@ func TestACanceledCallFailsNoWriteThatWasLeftOutForIt(t *testing.T) {
 func TestACanceledBatchFailsNoDormantWriteThatWasLeftOutForIt(t *testing.T) {
 	s, dormant := startStalled(t), claim{keyWrite: keyWrite{writeCall: &writeCall{terms: &terms{}}}}
 	leaving, cancel := context.WithCancel(background)
-	s.client.order.addClaim(keyName{"b", "k"}, &dormant)
+	s.client.order.addClaim(keyName{"b", "k"}, &dormant, 0)
 	value, result := []byte("last"), make(chan error)
 	put := func() {
 		_, err := s.PutMany(leaving, []Item{{Key: "k", Value: value}})
@@ -158,7 +160,7 @@ func TestACanceledBatchFailsNoDormantWriteThatWasLeftOutForIt(t *testing.T) {
 	equal(t, dormant.place.result.Context, CausalContext("\x80c"))
 
 	// A call that was canceled beforehand takes nobody's place.
-	s.client.order.addClaim(keyName{"b", "k"}, &dormant)
+	s.client.order.addClaim(keyName{"b", "k"}, &dormant, 0)
 	go put()
 	_, err := s.Put(leaving, "k", value)
 	for _, err := range []error{err, <-result} {
@@ -178,6 +180,17 @@ func TestABatchUsesATurnWhileItsOtherKeysAreUnderWay(t *testing.T) {
 	slow := s.next()
 	equal(t, []string{s.store(read), s.store(s.next()), s.store(slow)}, []string{"first", "shared", "slow"})
 	equal(t, []error{<-first, <-result}, []error{nil, nil})
+}
+
+func TestAWriteWaitsForABatchThatHasFoundItsTurnFree(t *testing.T) {
+	for _, inBatch := range []bool{false, true} {
+		s := startStalled(t)
+		first := s.queue(background, []byte("first"), true)
+		read := s.next()
+		second := s.queue(background, []byte("second"), inBatch)
+		equal(t, []any{len(s.calls), s.store(read), s.store(s.next())}, []any{0, "first", "second"})
+		equal(t, []any{<-first, <-second, writesInLine(s.client)}, []any{nil, nil, 0})
+	}
 }
 
 func TestAWriteWithATTLThatNodesRefuseIsSent(t *testing.T) {

@@ -143,9 +143,8 @@ def test_keys_that_are_hashed_side_by_side_have_the_same_owners():
             for end in (b'', b'/x')]
     for bucket in b'b', b'grouped', b'b' * 255:  # the last one overflows the cache
         expected = [alone.owners(bucket, key) for key in keys]
-        together.prepare(bucket, keys)
         with mock.patch('shoal._layout._siphash', side_effect=AssertionError):
-            assert [together.owners(bucket, key) for key in keys] == expected
+            assert together.owners_of(bucket, keys) == together.owners_of(bucket, keys) == expected
 
 
 def test_a_client_with_enough_connections_still_leaves_its_seeds(cluster):
