@@ -22,7 +22,7 @@ CLIENTS, DASHBOARD = ROOT / 'proto/client', ROOT / 'node/io/admin/dashboard'
 CACHE = pathlib.Path(os.environ.get('XDG_CACHE_HOME') or pathlib.Path.home() / '.cache', 'shoal-tests')
 # The other Go programs need libraries that only their own suites install.
 GO_MODULES = ('proto/client/go', 'tests/cluster/clients/go', 'tests/bench/overload/go',
-              'tests/bench/hot_keys/go')
+              'tests/bench/hot_keys/go', 'tests/bench/interfaces/go')
 VARIABLES = {'GOCACHE': str(CACHE / 'go'), 'GOFLAGS': '-buildvcs=false', 'GOPROXY': 'off'}
 
 
