@@ -28,7 +28,7 @@ def publish(package, directory):
                     ignore=shutil.ignore_patterns('node_modules'))
     execute(directory, 'sh', '-c', 'git init && git add . && '
             'git -c user.name=test -c user.email=test@localhost commit -m test')
-    commands = re.findall(r'^    ((?:git |npm |pip |d=).*)', (package / 'README.md').read_text(), re.M)
+    commands = re.findall(r'^    ((?:git |npm |pip |\w+=\$).*)', (package / 'README.md').read_text(), re.M)
     return [command.replace('URL', directory.as_uri()) for command in commands]
 
 
