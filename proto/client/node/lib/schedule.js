@@ -30,7 +30,7 @@ export class Schedule {
   #timer;
   #closed = false;
   #limit;
-  #keys = 0; // of the active requests; the last batch may take them past the limit
+  #keys = 0; // of the active requests; batches may take them up to twice the limit
 
   constructor(limit = CALLS_MAX) {
     this.#limit = limit;
@@ -42,7 +42,10 @@ export class Schedule {
 
   /** @param {Request} request */
   add(request) {
-    if (this.#keys < this.#limit) this.#start(request);
+    // The batches of one slice begin together, so that the nodes can join their messages and their syncs.
+    const { keys = 1 } = request;
+    const batchFits = keys > 1 && this.#queue.size === 0 && this.#keys + keys < 2 * this.#limit;
+    if (this.#keys < this.#limit || batchFits) this.#start(request);
     else this.#queue.push(request);
   }
 
