@@ -53,9 +53,10 @@ def test_a_pipeline_waits_for_its_reader_and_keeps_its_order(cluster, flags):
         assert redis('set', f'page{i}', PAGE) == 'OK'
     for client in redis, leaves:  # after small answers, the gateway begins many commands at once
         assert client.pipeline(*['get none'] * 200) == [None] * 200
+    absent = [] if flags else ['none']  # with the flag, commands for single keys run side by side
     rounds = [[('get', f'page{i % 4}'), ('append', f'page{i % 4}', 'x')] if i % 10 < 2 else
               [('multi',), ('get', f'page{i % 4}'), ('exec',)] if i % 10 == 2 else
-              [('mget', f'page{i % 4}', 'none')] for i in range(200)]
+              [('mget', f'page{i % 4}', *absent)] for i in range(200)]
     redis.send(*(command for each in rounds for command in each))
     leaves.send(*[('get', 'page0')] * 300)
     wait_until('both wait for memory', lambda: waits(http, 'redis') >= 2)
@@ -65,7 +66,7 @@ def test_a_pipeline_waits_for_its_reader_and_keeps_its_order(cluster, flags):
     values = [PAGE] * 4
     for i, commands in enumerate(rounds):
         answers, value = [redis.receive() for _ in commands], values[i % 4]
-        right = {2: [value, len(value) + 1], 3: ['OK', 'QUEUED', [value]], 1: [[value, None]]}
+        right = {2: [value, len(value) + 1], 3: ['OK', 'QUEUED', [value]], 1: [[value] + [None] * len(absent)]}
         assert answers == right[len(commands)], f'round {i}'
         values[i % 4] += b'x' * (len(commands) == 2)
     check_end(gateway)

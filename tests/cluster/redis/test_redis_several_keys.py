@@ -282,13 +282,21 @@ def test_a_transaction_that_hangs_lets_go_of_its_keys(cluster: Cluster) -> None:
 
 def test_clients_with_different_tokens_or_databases_share_no_transaction(cluster: Cluster) -> None:
     (node,), tokens = start_with_tokens(cluster, 'a')
-    gateway = add_gateway(cluster, [node], '--redis-bucket', 'sessions.web', '--timeout-ms', '30000').start()
+    proxy = Proxy(node)
+    gateway = add_gateway(cluster, [proxy], '--no-route', '--redis-bucket', 'sessions.web',
+                          '--timeout-ms', '60000').start()
     clients = [gateway.connect() for _ in range(6)]
     for client, token, database in zip(clients, ['app', 'app', 'reader'] * 2, [0, 1, 0] * 2):
         assert client.pipeline(['auth', tokens.tokens[token]], ['select', database]) == ['OK', 'OK']
     wait_until('there are registers', lambda: clients[0]('set', 'k', 0) == 'OK')
-    node.pause()
-    send_behind(clients, [['mset', 'common', i, f'own{i}', i] for i in range(6)])
-    node.resume()
-    assert [str(client.receive()).split()[0] for client in clients] == ['OK', 'OK', 'NOPERM'] * 2
-    assert clients[0]('mget', *names_of(6, 'own')) == [b'0', None, None, b'3', None, None]
+    # Three snapshots begin together and hang. Their claims then lapse together, while the MSETs wait.
+    proxy.faults[SNAPSHOT] = b''
+    gateway.pause()
+    for i, client in enumerate(clients[:3]):
+        client.send(['mget', f'busy{i}', f'own{i}'])
+    gateway.resume()
+    wait_until('the snapshots hang', lambda: len(proxy.heard(SNAPSHOT)) >= 3)
+    for i, client in enumerate(clients[3:]):
+        send_behind([client], [['mset', f'busy{i}', i, f'own{i}', i]])
+    assert [str(client.receive()).split()[0] for client in clients[3:]] == ['OK', 'OK', 'NOPERM']
+    assert [clients[3]('get', name) for name in names_of(3, 'own')] == [b'0', None, None]
