@@ -66,7 +66,8 @@ def test_a_pipeline_waits_for_its_reader_and_keeps_its_order(cluster, flags):
     values = [PAGE] * 4
     for i, commands in enumerate(rounds):
         answers, value = [redis.receive() for _ in commands], values[i % 4]
-        right = {2: [value, len(value) + 1], 3: ['OK', 'QUEUED', [value]], 1: [[value] + [None] * len(absent)]}
+        right = {2: [value, len(value) + 1], 3: ['OK', 'QUEUED', [value]],
+                 1: [[value] + [None] * len(absent)]}
         assert answers == right[len(commands)], f'round {i}'
         values[i % 4] += b'x' * (len(commands) == 2)
     check_end(gateway)
