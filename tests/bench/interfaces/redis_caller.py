@@ -25,6 +25,13 @@ def transact(call: Call) -> None:
         commit(call, pipeline)
 
 
+def put_in_pieces(call: Call) -> None:
+    """The gateway's MSET is atomic, and so has the limit of a transaction."""
+    keys = call.keys
+    for first in range(0, len(keys), 100):
+        db.mset(dict.fromkeys(keys[first:first + 100], VALUE))
+
+
 def lock(call: Call) -> None:
     with db.lock(f'lock:{call.own}', timeout=10):
         pass
@@ -45,7 +52,9 @@ if KIND != 'asyncio':
     operations |= {'modify': Operation(transact), 'lock': Operation(lock)}
 if KIND == 'blocking':
     operations |= {'transact': Operation(transact), 'scan': page, 'query': page}
-if KIND != 'gateway':
+if KIND == 'gateway':
+    operations['put_many'] = Operation(put_in_pieces)
+else:
     operations |= {
         'change_set': Operation(lambda call: db.sadd(f'set:{call.size}', call.item)),
         'read_set': Operation(lambda call: db.smembers(f'set:{call.size}'), whole),

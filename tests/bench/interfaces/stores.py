@@ -68,7 +68,8 @@ class Stores:
         self.address = nodes[0].address
         self.variables = {'SHOAL_NODES': self.address}
         if self.authority:
-            self.variables['SHOAL_CA_FILE'] = str(self.authority.file)
+            self.variables = {'SHOAL_NODES': f'shoals://{self.address}',
+                              'SHOAL_CA_FILE': str(self.authority.file)}
         self._start_valkey()
         self.nodes, self.valkey = Meter(nodes), Meter([self._valkey])
 

@@ -14,11 +14,11 @@ import (
 var ctx = context.Background()
 
 func open() operations {
-	url := "shoal://" + address + "?timeout_ms=30000"
-	if caFile != "" {
-		url += "&ca_file=" + caFile
+	scheme := "shoal://"
+	if caFile != "" { // The library reads that variable itself.
+		scheme = "shoals://"
 	}
-	db, known := must(shoal.Open(url)), operations{}
+	db, known := must(shoal.Open(scheme+address+"?timeout_ms=30000")), operations{}
 	for _, add := range []func(*shoal.Client, operations){addKeys, addTypes, addRegisters, addPages} {
 		add(db, known)
 	}
