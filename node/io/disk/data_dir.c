@@ -550,8 +550,8 @@ static int check_no_nested_identity(const struct data_dir *data, char *ret_error
             return node_refuse(ret_error,
                                "data_dir %.150s has no identity, and shoald may not look into its "
                                "folder %.100s, which could be a node's data one level too deep: "
-                               "give that folder to the user %u with `chown -R`, or move it out of "
-                               "data_dir",
+                               "if it is, give it to the user %u and move its contents up; "
+                               "otherwise set data_dir to an empty folder of its own",
                                data->path, name, geteuid());
         }
     }
