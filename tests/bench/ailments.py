@@ -5,7 +5,7 @@
 The ailments and the load are those of the test tests/cluster/faults/test_ailments.py. They need root. Each
 row takes about 15 seconds for each size of cluster. The rows for several nodes, far zones and a weak node
 always have five nodes, and are also run with a kill. With --publish, a chart and a summary replace those
-of deploy/manual/reference/benchmarks.md. The nodes have the level `sloppy_quorum`, and `dw` 0."""
+of deploy/manual/reference/benchmarks.md."""
 import argparse
 import collections
 import os
@@ -19,14 +19,14 @@ sys.path[1:1] = [str(ROOT / 'tests/bench/compare'), str(ROOT / 'tests/cluster')]
 os.environ.setdefault('FAULTS', f'{os.environ.get("BUILD")}/tests/cluster/faults.so')
 from ailment_report import Trouble, chart, summary  # noqa: E402
 from harness.ailments import AILMENTS, LATE_S, WIDE_AILMENTS, Observation, compare, observe  # noqa: E402
-from harness.cluster import SLOPPY_UNSYNCED, Skipped, temporary_cluster  # noqa: E402
+from harness.cluster import Skipped, temporary_cluster  # noqa: E402
 from harness.mixed_load import CROWDS, Request  # noqa: E402
 from manual_page import PAGE, markdown, publish  # noqa: E402
 
 
 def measure(name: str, size: int) -> list[Request]:
     with temporary_cluster() as cluster:
-        return observe(cluster, AILMENTS[name], size, SLOPPY_UNSYNCED).requests
+        return observe(cluster, AILMENTS[name], size, {}).requests
 
 
 def trouble_of(request: Request) -> str:

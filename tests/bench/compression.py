@@ -22,7 +22,7 @@ import time
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
 from cpu_time import cpu_s  # noqa: E402
-from harness.cluster import SHOAL, SLOPPY_UNSYNCED, Node, temporary_cluster, wait_until  # noqa: E402
+from harness.cluster import SHOAL, Node, temporary_cluster, wait_until  # noqa: E402
 from harness.soak_faults import in_bursts  # noqa: E402
 from speed import System  # noqa: E402
 
@@ -67,8 +67,7 @@ def measure(title: str, values: list[bytes], arguments: argparse.Namespace) -> N
     size = sum(map(len, values))
     print(f'{len(values):,} {title} of {size / len(values):.0f} B', flush=True)
     with temporary_cluster() as cluster:
-        nodes = {name: cluster.start([name], compression=setting, segment_bytes=None, loops=1, n_max=1,
-                                     **SLOPPY_UNSYNCED)[0]
+        nodes = {name: cluster.start([name], compression=setting, segment_bytes=None, loops=1, n_max=1)[0]
                  for name, setting in (('off', 'false'), ('on', 'true'))}
         loaded = {}
         for name, node in nodes.items():

@@ -304,15 +304,14 @@ static void run_phase(struct bench *bench, struct phase phase)
     bench->counting = false;
 }
 
-/* The rig's own settings suit small tests. The benchmark takes shoald's defaults, except that it
- * measures sloppy quorums without syncs, as speed.py does. */
+/* The rig's own settings suit small tests. The benchmark takes shoald's defaults. */
 static void configure(struct node_config *config)
 {
     config->partitions = PARTITIONS;
     config->read_repair_chance = (uint32_t)setting_find("read_repair_chance")->by_default.number;
     config->store.segment_bytes = 0;
-    config->default_consistency = CONSISTENCY_NONE;
-    config->default_dw = 0;
+    config->default_consistency = CONSISTENCY_LOCAL_QUORUM;
+    config->default_dw = (uint32_t)setting_find("default_dw")->by_default.number;
 }
 
 static void form(struct bench *bench)

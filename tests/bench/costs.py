@@ -4,8 +4,8 @@
 
 Each store has three copies, and one load generator drives both. Each of its 51 clients sends a pipeline
 of requests for random keys, and waits for all answers. The depth is the length of that pipeline.
-Valkey's GET asks its primary, and its SETs are followed by WAIT 1. A register write is conditional, and
-is synced by two nodes, so Valkey then has `appendfsync always`. Beside a plain put, it syncs every second.
+Valkey's GET asks its primary, and its SETs are followed by WAIT 1. Shoal has its defaults, with which two
+nodes sync each write, so Valkey has `appendfsync always`. A register write is conditional.
 
 The stores take turns, each with a warm cache, and each ratio is the median of the ratios within a round.
 The line `generator` is the CPU time of the client. The last line of a row is what each store has read
@@ -19,11 +19,11 @@ import sys
 from typing import NamedTuple
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parent / 'compare'))
-from compare import servers_of_its_own, start_shoal  # noqa: E402
 from generator import Generator  # noqa: E402
 from harness.cluster import SHOALD  # noqa: E402
 from redis_peer import Peer, start_valkey  # noqa: E402
 from rounds import Figures  # noqa: E402
+from servers import servers_of_its_own, start_shoal  # noqa: E402
 
 
 class Row(NamedTuple):
@@ -72,7 +72,7 @@ def measure(row: Row, programs: dict[str, str], arguments: argparse.Namespace) -
                   for name, program in programs.items()}
         for generator, _ in stores.values():
             generator.fill(registers)
-        peer = Peer(start_valkey(cluster, 'always' if registers else 'everysec'), keys, row.size)
+        peer = Peer(start_valkey(cluster, 'always'), keys, row.size)
         stores[peer.name] = peer.generator, 'updates' if registers else row.workload
         for depth in [arguments.depth] if arguments.depth else row.depths:
             take_turns(depth)  # maps the logs, and lets the buffers grow

@@ -16,7 +16,7 @@ from typing import Any
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
 from cpu_time import cpu_s, cpu_s_when_idle  # noqa: E402
 from harness.changes import command  # noqa: E402
-from harness.cluster import SLOPPY_UNSYNCED, Node, temporary_cluster, wait_until  # noqa: E402
+from harness.cluster import Node, temporary_cluster, wait_until  # noqa: E402
 
 IDLE_S = 20
 Request = tuple[Any, ...]
@@ -108,12 +108,12 @@ def main() -> None:
     parser.add_argument('--keys', type=int, default=10_000_000, help='in the bucket, on one node')
     arguments = parser.parse_args()
     with temporary_cluster() as cluster:
-        nodes = cluster.start('abc', loops=1, segment_bytes=None, **SLOPPY_UNSYNCED)
+        nodes = cluster.start('abc', loops=1, segment_bytes=None)
         command(nodes[0], 'group b /')
         compare_latency(nodes, 1000)
         compare_idling(nodes, arguments.followers)
     with temporary_cluster() as cluster:
-        node, = cluster.start('a', loops=1, segment_bytes=None, memory_max='2 GiB', **SLOPPY_UNSYNCED)
+        node, = cluster.start('a', loops=1, segment_bytes=None, memory_max='2 GiB')
         wait_until('followers work', lambda: 'follow' in node.call('hello')['features'])
         measure_catching_up(node, [100_000, max(arguments.keys, 100_000)])
 

@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path[1:1] = [str(ROOT / 'tests/bench/compare'), str(ROOT / 'tests/cluster')]
-from harness.cluster import SLOPPY_UNSYNCED, Node, Skipped, shoal, temporary_cluster  # noqa: E402
+from harness.cluster import Node, Skipped, shoal, temporary_cluster  # noqa: E402
 from harness.regions import delaying, found  # noqa: E402
 from report import FAINT_INK, INK, MARGIN, WIDTH, picture, text  # noqa: E402
 
@@ -96,7 +96,7 @@ def main() -> None:
     parser.add_argument('--publish', action='store_true', help="replace the manual's output and chart")
     arguments = parser.parse_args()
     with temporary_cluster() as cluster, delaying(cluster, FAR_MS) as wan:
-        nodes = [wan.add('default', name, site=name, loops=1, **SLOPPY_UNSYNCED) for name in 'abc']
+        nodes = [wan.add('default', name, site=name, loops=1) for name in 'abc']
         wan.delay_between('a', 'b', NEAR_MS)
         found([nodes])
         tool = shoal('consistency', '--node', nodes[0].address)

@@ -18,7 +18,7 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
 from cpu_time import cpu_s, cpu_s_when_idle  # noqa: E402
 from harness.admin import metrics, start_with_admin  # noqa: E402
 from harness.changes import command  # noqa: E402
-from harness.cluster import SLOPPY_UNSYNCED, Node, patiently, temporary_cluster, wait_until  # noqa: E402
+from harness.cluster import Node, patiently, temporary_cluster, wait_until  # noqa: E402
 
 PATIENCE_S = 600
 CITIES, USERS = 40, 2000  # so a city has 50 users
@@ -82,7 +82,7 @@ def starts_cpu_s(node: Node, options: dict[str, Any], count: int) -> tuple[float
 
 def measure_starts(count: int) -> None:
     with temporary_cluster() as cluster:
-        node, = cluster.start('a', loops=1, segment_bytes=None, memory_max='2 GiB', **SLOPPY_UNSYNCED)
+        node, = cluster.start('a', loops=1, segment_bytes=None, memory_max='2 GiB')
         put_documents(node, range(count))
         await_page(node, {'limit': 1})
         with_keys = starts_cpu_s(node, {'limit': 1}, count)
@@ -146,7 +146,7 @@ def measure_queries(count: int) -> None:
 
     with temporary_cluster() as cluster:
         nodes = start_with_admin(cluster, 'abcdefghijklmnop'[:count], loops=1, read_repair_chance='0 %',
-                                 zones=[f'zone-{number % 3}' for number in range(count)], **SLOPPY_UNSYNCED)
+                                 zones=[f'zone-{number % 3}' for number in range(count)])
         node = nodes[0]
         declare(node, 'indexed', 'city')
         command(node, 'group by-city /')

@@ -40,7 +40,8 @@ def start_valkey(cluster: Cluster, appendfsync: str | None) -> list[Server]:
 
 
 def start_kvrocks(cluster: Cluster) -> list[Server]:
-    """Each has one worker thread, as Valkey has, and as a node of Shoal has one event loop."""
+    """Each syncs its writes. It keeps its default of eight worker threads, because only writes of different
+    threads share a sync."""
     program = shutil.which('kvrocks')
     if not program:
         raise Skipped('there is no kvrocks on the PATH')
@@ -49,7 +50,7 @@ def start_kvrocks(cluster: Cluster) -> list[Server]:
         role = [] if server is servers[0] else ['--slaveof', f'127.0.0.1 {servers[0].port}']
         server.program = program
         server.words = ['kvrocks', '--bind', '127.0.0.1', '--port', server.port, '--dir', server.directory,
-                        '--workers', 1, *role]
+                        '--rocksdb.write_options.sync', 'yes', '--replication-group-sync', 'yes', *role]
         server.start()
     wait_replicated(servers)
     return servers

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(1, str(ROOT / 'tests/cluster'))
 from cpu_time import cpu_s  # noqa: E402
-from harness.cluster import SLOPPY_UNSYNCED, Client, Node, Skipped, free_port, temporary_cluster  # noqa: E402
+from harness.cluster import Client, Node, Skipped, free_port, temporary_cluster  # noqa: E402
 from harness.python_client import shoal  # noqa: E402
 from harness.regions import Wan, delaying, found  # noqa: E402
 from manual_page import markdown, publish  # noqa: E402
@@ -159,8 +159,7 @@ def main() -> None:
         ports = {name: free_port() for name in 'abc'}
         # The library uses the advertised addresses, and the harness reaches the nodes without a delay.
         nodes = [wan.add('default', name, site=name, loops=1, partitions=1024, client_open='true',
-                         listen_client=f'0.0.0.0:{port}', advertise_client=f'{wan.host(name)}:{port}',
-                         **SLOPPY_UNSYNCED)
+                         listen_client=f'0.0.0.0:{port}', advertise_client=f'{wan.host(name)}:{port}')
                  for name, port in ports.items()]
         found([nodes])
         wan.relay_clients()

@@ -1,13 +1,16 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Compares Shoal with Valkey and Kvrocks under YCSB's workloads A, B and C, and with etcd under
-conditional writes. Each store keeps three copies on disk, so TMPDIR must lie on one.
+"""Compares Shoal at its defaults with stores that also sync three copies: Valkey, Kvrocks, etcd and MongoDB.
 
-It needs valkey-server, kvrocks and etcd on the PATH. If you have micromamba, tests/bench/run installs the
-first two from conda-forge into build/peers. On Debian, it unpacks the etcd of Debian 13 into build/etcd.
+The part `writes` measures puts, overwrites and transactions with 1, 16 and 51 clients, on modelled cloud
+volumes and on the disk of TMPDIR. The volumes need root, and about 6 GB of memory. The part `ycsb` measures
+YCSB's workloads A, B and C, and conditional writes, on that disk.
 
-Prints all figures and the ratios between the stores, and draws a chart. With --publish, the chart, the rates
-and their ratios replace those of the manual. The defaults are those of the published run.
+It needs valkey-server, kvrocks, mongod and etcd on the PATH. If you have micromamba, tests/bench/run installs
+the first three from conda-forge into build/. On Debian, it unpacks the etcd of Debian 13 into build/etcd.
+
+Prints all figures and the ratios between the stores, and draws a chart of `ycsb`. With --publish, the chart
+and the summaries replace those of the manual. The defaults are those of the published run.
 deploy/manual/reference/benchmarks.md explains the method and the settings of each store."""
 import argparse
 import contextlib
@@ -21,17 +24,19 @@ import sys
 import tempfile
 import textwrap
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[1:1] = [str(ROOT / 'tests/bench'), str(ROOT / 'tests/cluster')]
+import writes  # noqa: E402
 from etcd_peer import start_etcd  # noqa: E402
 from generator import CLIENTS, KEY_SIZE, Generator  # noqa: E402
-from harness.cluster import SHOALD, SLOPPY_UNSYNCED, Cluster, Node, Skipped, wait_voting  # noqa: E402
+from harness.cluster import Node, Skipped  # noqa: E402
 from manual_page import PAGE, publish  # noqa: E402
 from redis_peer import start_kvrocks, start_valkey, wait_replicated  # noqa: E402
 from report import Results, chart, ratios, summary, table  # noqa: E402
 from rounds import Figures  # noqa: E402
+from servers import servers_of_its_own, start_shoal, tell_step  # noqa: E402
 
 VALUE_SIZE = 1000
 WARM_UP_TURNS = 3  # A turn of the warm-up is as long as so many that count.
@@ -39,34 +44,10 @@ WARM_UP_TURNS = 3  # A turn of the warm-up is as long as so many that count.
 YCSB = {'YCSB A: 50 % reads, 50 % updates': 'mix 1 {ms} 50',
         'YCSB B: 95 % reads, 5 % updates': 'mix 1 {ms} 95', 'YCSB C: only reads': 'mix 1 {ms} 100'}
 CONDITIONAL = {'Conditional writes: each synced to disk by two of three copies': 'conditional 1 {ms}'}
-BEGUN = time.monotonic()
-
-
-def tell_step(step: str) -> None:
-    minutes, seconds = divmod(round(time.monotonic() - BEGUN), 60)
-    print(f'{minutes:2}:{seconds:02} {step}', file=sys.stderr, flush=True)
-
-
-@contextlib.contextmanager
-def servers_of_its_own() -> Iterator[Cluster]:
-    """The servers are killed, because their data is of no further use."""
-    with tempfile.TemporaryDirectory(prefix='shoal-bench-') as directory:
-        cluster = Cluster(directory)
-        try:
-            yield cluster
-        finally:
-            for server in cluster.nodes:
-                if server.running():
-                    server.kill()
-
-
-def start_shoal(cluster: Cluster, program: str = SHOALD) -> list[Node]:
-    nodes: list[Node] = cluster.add_group('abc', segment_bytes=None, loops=1, **SLOPPY_UNSYNCED)
-    for node in nodes:
-        node.program = program
-        node.start()
-    wait_voting(nodes)
-    return nodes
+PARTS = ('writes', 'ycsb')
+# The defaults of the flags, and those with --short.
+FULL = {'seconds': 1, 'rounds': 9, 'records': 200_000}
+SHORT = {'seconds': 0.3, 'rounds': 3, 'records': 1020}
 
 
 def disk_bytes(servers: list[Node]) -> float:
@@ -114,7 +95,7 @@ def take_turns(generators: dict[str, Generator], workloads: dict[str, str],
 
 def measure_ycsb(arguments: argparse.Namespace) -> Results:
     with servers_of_its_own() as cluster:
-        nodes, peers = start_shoal(cluster), [start_valkey(cluster, 'everysec'), start_kvrocks(cluster)]
+        nodes, peers = start_shoal(cluster), [start_valkey(cluster, 'always'), start_kvrocks(cluster)]
         sizes = arguments.records, VALUE_SIZE
         generators = {'Shoal': Generator('shoal-lww', nodes, *sizes),
                       'Shoal, r=1': Generator('shoal-lww-r1', nodes, *sizes),
@@ -136,14 +117,14 @@ def measure_conditional(arguments: argparse.Namespace) -> Results:
 
 def find_versions(others: Sequence[str] = ('Valkey', 'Kvrocks', 'etcd')) -> str:
     programs = {'Shoal': os.environ['SHOALD'], 'Valkey': 'valkey-server', 'Kvrocks': 'kvrocks',
-                'etcd': 'etcd'}
+                'etcd': 'etcd', 'MongoDB': 'mongod'}
     found = []
     for name, program in ((name, programs[name]) for name in ('Shoal', *others)):
         try:
             said = subprocess.check_output([program, '--version'], text=True)
         except FileNotFoundError:
             sys.exit(f'compare: {program} is not on the PATH. If micromamba is, tests/bench/run installs '
-                     'Valkey and Kvrocks from conda-forge.')
+                     'Valkey, Kvrocks and MongoDB from conda-forge.')
         found.append(' '.join([name, *re.findall(r'\d+\.\d+\.\d+', said)[:1]]))
     return ', '.join(found)
 
@@ -166,36 +147,66 @@ def describe_machine() -> str:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('--seconds', type=float, default=1,
-                        help="of each store's turn in a round (default: %(default)s)")
-    parser.add_argument('--rounds', type=int, default=20, help='default: %(default)s')
-    parser.add_argument('--records', type=int, default=200_000, help='default: %(default)s')
-    parser.add_argument('--publish', action='store_true', help="replace the manual's chart and table")
+    parser.add_argument('--only', choices=PARTS, help='run one part')
+    parser.add_argument('--disk', choices=writes.DISKS, help='run `writes` on one kind of disk')
+    parser.add_argument('--short', action='store_true', help=f'rough figures, by the defaults {SHORT}')
+    parser.add_argument('--seconds', type=float, help=f"of each store's turn (default: {FULL['seconds']})")
+    parser.add_argument('--rounds', type=int, help=f'default: {FULL["rounds"]}')
+    parser.add_argument('--records', type=int, help=f'of `ycsb` (default: {FULL["records"]})')
+    parser.add_argument('--before', type=os.path.abspath, metavar='SHOALD',
+                        help='another build of Shoal, which takes its turns in `writes` too')
+    parser.add_argument('--publish', action='store_true', help="replace the manual's chart and tables")
+    parser.set_defaults(**(SHORT if parser.parse_args().short else FULL))
     arguments = parser.parse_args()
     if not 0 < arguments.seconds < 1e6 or arguments.rounds < 1 or arguments.records < CLIENTS:
         parser.error(f'--seconds and --rounds must be positive, and --records at least {CLIENTS}')
     return arguments
 
 
-def main() -> None:
-    arguments = parse_arguments()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
-    conditions = (f'{find_versions()}. {arguments.records:,} records of {VALUE_SIZE:,} B, {CLIENTS} clients, '
-                  f'{arguments.rounds} rounds of {arguments.seconds:g} s. '
-                  f'{describe_machine()}')
-    try:
-        results = measure_ycsb(arguments) | measure_conditional(arguments)
-    except Skipped as reason:
-        sys.exit(f'compare: {reason}')
-    tell_step('done')
-    caption = textwrap.fill(conditions, 100) + '\n'
+def caption(versions: str, load: str, arguments: argparse.Namespace) -> str:
+    return (f'{versions}. Shoal has its default settings. {load}, {arguments.rounds} rounds of '
+            f'{arguments.seconds:g} s. {describe_machine()}')
+
+
+def compare_writes(arguments: argparse.Namespace) -> None:
+    versions = find_versions(('Valkey', 'Kvrocks', 'etcd', 'MongoDB'))
+    conditions = textwrap.fill(caption(versions, f'Values of {VALUE_SIZE:,} B', arguments), 100) + '\n'
+    by_disk = {disk: writes.measure(disk, VALUE_SIZE, arguments)
+               for disk in ([arguments.disk] if arguments.disk else writes.DISKS)}
+    for disk, results in by_disk.items():
+        print(f'{writes.DISKS[disk]}:\n', table(results, writes.COLUMNS), sep='\n')
+    if arguments.before:
+        print(writes.summary(by_disk, writes.BEFORE))
+    print(writes.summary(by_disk), conditions, sep='\n', flush=True)
+    if arguments.publish:
+        publish('writes', f'{writes.summary(by_disk)}\n{conditions}')
+
+
+def compare_ycsb(arguments: argparse.Namespace) -> None:
+    load = f'{arguments.records:,} records of {VALUE_SIZE:,} B, {CLIENTS} clients'
+    conditions = caption(find_versions(), load, arguments)
+    results = measure_ycsb(arguments) | measure_conditional(arguments)
+    filled = textwrap.fill(conditions, 100) + '\n'
     rates = ratios(results, 'rate', 'Ratio of the rates')
-    print(table(results), ratios(results, 'cpu', 'Ratio of the CPU times'), rates, caption, sep='\n')
+    print(table(results), ratios(results, 'cpu', 'Ratio of the CPU times'), rates, filled, sep='\n')
     picture = PAGE.with_suffix('.svg') if arguments.publish else ROOT / 'build/benchmarks.svg'
     picture.write_text(chart(results, conditions), encoding='utf-8')
     print(f'The chart is {picture}.')
     if arguments.publish:
-        publish('compare', f'{rates}\n{summary(results)}\n{caption}')
+        publish('compare', f'{rates}\n{summary(results)}\n{filled}')
+
+
+def main() -> None:
+    arguments = parse_arguments()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit('terminated'))
+    try:
+        if arguments.only != 'ycsb':
+            compare_writes(arguments)
+        if arguments.only != 'writes':
+            compare_ycsb(arguments)
+    except Skipped as reason:
+        sys.exit(f'compare: {reason}')
+    tell_step('done')
 
 
 if __name__ == '__main__':

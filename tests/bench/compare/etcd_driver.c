@@ -184,12 +184,14 @@ static void append_write(struct buffer *transaction, const struct operation *ope
 {
     static struct buffer part, put;
 
-    if (operation->kind != OPERATION_CONDITIONAL)
-        errx(EXIT_FAILURE, "the driver for etcd has only conditional writes");
-    append_number(&part, COMPARE_TARGET, TARGET_MOD_REVISION);
-    append_bytes(&part, COMPARE_KEY, operation->key, KEY_SIZE);
-    append_number(&part, COMPARE_MOD_REVISION, operation->version);
-    append_message(transaction, TXN_COMPARE, &part);
+    if (operation->kind == OPERATION_READ)
+        errx(EXIT_FAILURE, "the driver for etcd has only writes");
+    if (operation->kind == OPERATION_CONDITIONAL) {
+        append_number(&part, COMPARE_TARGET, TARGET_MOD_REVISION);
+        append_bytes(&part, COMPARE_KEY, operation->key, KEY_SIZE);
+        append_number(&part, COMPARE_MOD_REVISION, operation->version);
+        append_message(transaction, TXN_COMPARE, &part);
+    }
     append_bytes(&put, PUT_KEY, operation->key, KEY_SIZE);
     append_bytes(&put, PUT_VALUE, operation->value.data, operation->value.size);
     append_message(&part, OPERATION_PUT, &put);

@@ -20,7 +20,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
-from compare import ROOT, servers_of_its_own, start_shoal
+from compare import ROOT
 from etcd_peer import start_etcd
 from harness.cluster import Cluster, Node, wait_until
 from harness.python_client import shoal
@@ -28,6 +28,7 @@ from harness.redis_port import Connection, Server
 from manual_page import PAGE, markdown, publish
 from redis_peer import start_valkey
 from report import COLOURS, FAINT_INK, INK, MARGIN, WIDTH, number, picture, text, whole
+from servers import servers_of_its_own, start_shoal
 
 RATE, SECONDS, KILLED_AT_S = 100, 15, 5
 DEADLINE_S, ATTEMPT_S, RETRY_S = 1.0, 0.25, 0.02

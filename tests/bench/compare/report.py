@@ -81,19 +81,20 @@ def summary(results: Results) -> str:
     return markdown(rows)
 
 
-def ratios(results: Results, figure: str, title: str, pairs: Sequence[tuple[str, str]] = PAIRS) -> str:
-    """Divides within each round. A cell has the median, or for CPU time the ratio of the means, and the
-    range of the middle half of the rounds."""
-    def cell(ours: list[Figures], theirs: list[Figures]) -> str:
-        values = sorted(one[figure] / other[figure] for one, other in zip(ours, theirs))
-        quarter = len(values) // 4
-        middle = overall_cpu(ours) / overall_cpu(theirs) if figure == 'cpu' else statistics.median(values)
-        return f'{middle:.2f} ({values[quarter]:.2f}–{values[-1 - quarter]:.2f})'
+def ratio(ours: list[Figures], theirs: list[Figures], figure: str) -> str:
+    """Divides within each round. Gives the median, or for CPU time the ratio of the means, and the range of
+    the middle half of the rounds."""
+    values = sorted(one[figure] / other[figure] for one, other in zip(ours, theirs))
+    quarter = len(values) // 4
+    middle = overall_cpu(ours) / overall_cpu(theirs) if figure == 'cpu' else statistics.median(values)
+    return f'{middle:.2f} ({values[quarter]:.2f}–{values[-1 - quarter]:.2f})'
 
+
+def ratios(results: Results, figure: str, title: str, pairs: Sequence[tuple[str, str]] = PAIRS) -> str:
     rows = [[title, *map(' ÷ '.join, pairs)]]
     for workload, stores in results.items():
         rows.append([workload.partition(':')[0],
-                     *(cell(stores[ours], stores[theirs]) if theirs in stores else ''
+                     *(ratio(stores[ours], stores[theirs], figure) if theirs in stores else ''
                        for ours, theirs in pairs)])
     return markdown(rows)
 

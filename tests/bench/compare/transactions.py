@@ -20,8 +20,7 @@ import textwrap
 import time
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parent))
-from compare import (WARM_UP_TURNS, describe_machine, find_versions, servers_of_its_own,  # noqa: E402
-                     start_shoal, tell_step)
+from compare import WARM_UP_TURNS, describe_machine, find_versions  # noqa: E402
 from etcd_peer import start_etcd  # noqa: E402
 from generator import CLIENTS, Generator  # noqa: E402
 from harness.cluster import Skipped, wait_voting  # noqa: E402
@@ -29,6 +28,7 @@ from harness.faults import Faults  # noqa: E402
 from manual_page import publish  # noqa: E402
 from report import Column, Results, ratios, table  # noqa: E402
 from rounds import Figures  # noqa: E402
+from servers import servers_of_its_own, start_shoal, tell_step  # noqa: E402
 
 CASES = [(2, 1000), (2, 10), (10, 20)]  # the accounts of a transfer, and of the bank
 PAIRS = [('Shoal', 'etcd'), ('Shoal', 'etcd, pausing')]

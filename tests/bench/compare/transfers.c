@@ -3,12 +3,14 @@
  * The workloads of load.c that need transactions.
  *
  *     transfers SIZE ACCOUNTS MS PAUSES
+ *     commits SIZE ACCOUNTS MS
  *     audit ACCOUNTS                       fails unless the accounts still add up to 0
  *
  * In a transfer, a client reads SIZE random accounts at one moment, moves amounts between them, and
  * writes them all on the condition that none has changed. After a conflict it reads the same ones
  * again. If PAUSES is 1, it first pauses as the libraries' `transact` does. Each number of ACCOUNTS
- * has records of its own, and an absent one counts as 0. */
+ * has records of its own, and an absent one counts as 0. With `commits`, a client writes its
+ * accounts without reads and conditions, so `audit` does not apply. */
 #include "proto/base/prng.h"
 #include "proto/client/shoal.h"
 #include "proto/tool/cli/histogram.h"
@@ -35,9 +37,9 @@ struct client {
 static struct {
     const struct driver *driver;
     uint64_t size, accounts, end_us;
-    bool pauses, audits;
+    bool pauses, audits, only_commits;
     struct prng prng;
-    struct client clients[TRANSFER_CLIENTS];
+    struct client clients[CLIENTS];
     unsigned busy; /* clients */
     uint64_t conflicts;
     struct histogram *latencies;
@@ -88,7 +90,7 @@ static void send_writes(unsigned index)
     }
     for (unsigned i = 0; i < count; i++) {
         (void)snprintf(client->digits[i], DIGITS_SIZE, "%" PRId64, client->balances[i]);
-        client->pipeline.at[i].kind = OPERATION_CONDITIONAL;
+        client->pipeline.at[i].kind = bank.only_commits ? OPERATION_UPDATE : OPERATION_CONDITIONAL;
         client->pipeline.at[i].value = bytes_of_string(client->digits[i]);
     }
     bank.driver->transact(index, &client->pipeline);
@@ -105,7 +107,10 @@ static void begin_transfer(unsigned index)
         if (!has_account(&client->pipeline, account))
             add_account(&client->pipeline, account);
     }
-    send_reads(index);
+    if (bank.only_commits)
+        send_writes(index);
+    else
+        send_reads(index);
 }
 
 void transfers_read(unsigned client, struct bytes value, uint64_t version)
@@ -158,7 +163,7 @@ int transfers_wait_ms(void)
 {
     uint64_t first_us = UINT64_MAX, now_us;
 
-    for (unsigned i = 0; bank.busy > 0 && i < TRANSFER_CLIENTS; i++) {
+    for (unsigned i = 0; bank.busy > 0 && i < CLIENTS; i++) {
         if (bank.clients[i].resumes_us != 0)
             first_us = MIN(first_us, bank.clients[i].resumes_us);
     }
@@ -179,7 +184,8 @@ static void prepare(const struct driver *driver, uint64_t accounts, bool audits)
     bank.audits = audits;
 }
 
-uint64_t transfers_run(const struct driver *driver, char *arguments, struct histogram *latencies)
+uint64_t transfers_run(const struct driver *driver, bool only_commits, unsigned clients,
+                       char *arguments, struct histogram *latencies)
 {
     bank.size = strtoull(arguments, &arguments, 10);
     prepare(driver, strtoull(arguments, &arguments, 10), false);
@@ -187,13 +193,14 @@ uint64_t transfers_run(const struct driver *driver, char *arguments, struct hist
         errx(EXIT_FAILURE, "a transfer needs 2 to %d of the accounts", DEPTH_MAX);
     bank.end_us = shoal_now_us() + 1000 * strtoull(arguments, &arguments, 10);
     bank.pauses = strtoull(arguments, NULL, 10) != 0;
+    bank.only_commits = only_commits;
     bank.latencies = latencies;
     bank.conflicts = 0;
-    for (bank.busy = 0; bank.busy < TRANSFER_CLIENTS; bank.busy++)
+    for (bank.busy = 0; bank.busy < (clients ? clients : TRANSFER_CLIENTS); bank.busy++)
         begin_transfer(bank.busy);
     while (bank.busy > 0) {
         driver->wait();
-        for (unsigned i = 0; i < TRANSFER_CLIENTS; i++) {
+        for (unsigned i = 0; i < CLIENTS; i++) {
             if (bank.clients[i].resumes_us != 0 && bank.clients[i].resumes_us <= shoal_now_us())
                 send_reads(i);
         }

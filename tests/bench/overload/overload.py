@@ -32,21 +32,22 @@ from typing import NamedTuple
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(1, str(HERE.parent / 'compare'))
-from compare import ROOT, servers_of_its_own  # noqa: E402
+from compare import ROOT  # noqa: E402
 from curves import LOADS, PUBLISHED, Case, Row, chart, misses, summary, table  # noqa: E402
 from harness import go_client  # noqa: E402
 from harness.admin import ask, give_admin_port, start_with_admin  # noqa: E402
 from harness.certificates import Authority  # noqa: E402
-from harness.cluster import SHOALD, SLOPPY_UNSYNCED, Cluster, Node, environment, free_port  # noqa: E402
+from harness.cluster import SHOALD, Cluster, Node, environment, free_port  # noqa: E402
 from harness.control_groups import processor_group  # noqa: E402
 from harness.redis_port import add_gateway  # noqa: E402
 from harness.regions import delaying, found  # noqa: E402
 from manual_page import PAGE, publish  # noqa: E402
+from servers import servers_of_its_own  # noqa: E402
 
 LIBRARIES, GATEWAYS = ['libshoal', 'go', 'python', 'node'], ['http', 'redis']
 LIMITS = ['processor', 'links', 'tls']
 KINDS = ['plain', 'counters', 'registers']
-SETTINGS = {'loops': 1, **SLOPPY_UNSYNCED}
+SETTINGS = {'loops': 1}
 # The callers must be able to offer ten times the capacity, so small writes get slower links.
 LINK_BYTES_PER_S = {'plain': 125_000, 'registers': 125_000, 'counters': 30_000, 'hot': 4_000_000}
 LINK_QUEUE_MS = 200

@@ -16,7 +16,7 @@ from typing import Any
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[2] / 'cluster'))
 from harness.admin import with_admin  # noqa: E402
 from harness.changes import reload_all  # noqa: E402
-from harness.cluster import SLOPPY_UNSYNCED, Node, shoal, temporary_cluster, wait_until  # noqa: E402
+from harness.cluster import Node, shoal, temporary_cluster, wait_until  # noqa: E402
 from harness.large_stores import RECORD_SIZE, VALUE_SIZE, Disk, confined, insert  # noqa: E402
 from large_store import BYTES_PER_S, PATIENCE_S, READS_PER_S  # noqa: E402
 
@@ -60,8 +60,7 @@ def main() -> None:
     load = ['--bucket', 'hot', '--keys', 1000, '--value-size', VALUE_SIZE, '--rate', arguments.rate,
             '--gets', arguments.gets]
     with temporary_cluster() as cluster:
-        node, = with_admin(cluster, 'a', n_max=1, segment_bytes=None, memory_max=MEMORY, reorder_log='false',
-                           **SLOPPY_UNSYNCED)
+        node, = with_admin(cluster, 'a', n_max=1, segment_bytes=None, memory_max=MEMORY, reorder_log='false')
         node.start()
         wait_until('a serves', node.serves)
         insert(node, KEYS, seconds=PATIENCE_S)

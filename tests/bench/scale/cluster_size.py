@@ -3,7 +3,7 @@
 """The messages and bytes of a get, a put, a scan and an idle second, in simulated clusters of several sizes.
 
 The nodes run in virtual time (tests/bench/many.py), so the counts do not depend on the speed of the machine.
-They have the default settings, except that requests are at `sloppy_quorum`, and writes are not synced."""
+They have the default settings."""
 import argparse
 import contextlib
 import os
@@ -30,7 +30,7 @@ CAPTION = (f'Simulated, with one loop a node, three zones, three replicas and {K
 
 def measure(nodes: int) -> dict[str, Cost]:
     program = os.environ['BUILD'] + '/tests/bench/bench_many'
-    with contextlib.closing(Many(program, nodes, default_consistency=0, default_dw=0)) as many:
+    with contextlib.closing(Many(program, nodes)) as many:
         return dict(serve(many, Client(many)))
 
 

@@ -516,6 +516,9 @@ class Cluster:
             assert made.returncode == 0, made.stderr
         return self.key_file
 
+    def next_directory(self, name):
+        return self.directory / f'{len(self.nodes)}-{name}'
+
     def add(self, name, **settings):
         """A node that is not started yet. A setting of None is left out."""
         # draw_ports remembers only the latest ports, so none is drawn for an address that the caller names.
@@ -524,7 +527,7 @@ class Cluster:
         given = {'zone': f'zone-{name}', 'cluster_key_file': self.key(), **addresses,
                  'segment_bytes': '16 MiB', 'listen_admin': '', 'loops': LOOPS, **settings}
         given = {key: value for key, value in given.items() if value is not None}
-        node = Node(self.directory / f'{len(self.nodes)}-{name}', name, given)
+        node = Node(self.next_directory(name), name, given)
         node.forbidden = next(self.forbidden)
         self.nodes.append(node)
         return node

@@ -14,13 +14,14 @@ from harness.cluster import Skipped, not_installed
 SHUT_DOWN, WITHOUT_FLUSH = 0x8004587d, 2  # the ioctl of ext4 and XFS, and its flag
 
 
-def run(*words: object) -> None:
+def run(*words: object) -> str:
     program = shutil.which(str(words[0]), path=os.environ['PATH'] + ':/usr/sbin:/sbin')
     if not program:
         raise not_installed(f'{words[0]} is not installed')
     done = subprocess.run([program, *map(str, words[1:])], capture_output=True, text=True)
     if done.returncode != 0:
         raise Skipped(f'{words[0]}: {done.stderr.strip()}')
+    return done.stdout
 
 
 def take_blocks(directory: pathlib.Path) -> None:

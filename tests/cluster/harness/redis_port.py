@@ -83,7 +83,7 @@ class Server(Node):
 
     def __init__(self, cluster, name):
         self.port = free_port()
-        super().__init__(cluster.directory / f'{len(cluster.nodes)}-{name}', name,
+        super().__init__(cluster.next_directory(name), name,
                          {'listen_client': f':{self.port}', 'listen_node': ':0'})
         self.words = []
         cluster.nodes.append(self)

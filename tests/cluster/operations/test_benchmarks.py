@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """The load generator and the report of the benchmarks that compare stores. Nothing here measures speed."""
 import json
+import os
 import pathlib
+import random
 import subprocess
 import sys
+import time
 from xml.etree import ElementTree
 
 from harness.cluster import SHOAL, SLOW_S, wait_voting
@@ -12,7 +15,9 @@ BENCH = pathlib.Path(__file__).resolve().parents[2] / 'bench'
 sys.path += [str(BENCH), str(BENCH / 'compare')]
 import ailment_report  # noqa: E402
 import report  # noqa: E402
+import writes  # noqa: E402
 from redis_peer import start_valkey  # noqa: E402
+from servers import LATENCY_US, volume  # noqa: E402
 
 GENERATOR = pathlib.Path(SHOAL).parents[2] / 'tests/bench/compare_load'
 RECORDS = 120
@@ -45,6 +50,37 @@ def test_the_generator_replaces_plain_values_and_leaves_no_siblings(cluster):
     assert not complaint and counts == [RECORDS, RECORDS, 51 * 16], (counts, complaint)
     assert 'did not find' in generate('shoal-r1', nodes, 'reads 1 0', size=999)[1]
     assert 'did not replace' in generate('shoal', nodes, 'fill 1')[1]
+
+
+def test_the_generator_counts_one_write_for_each_insert_overwrite_and_commit(cluster):
+    node, = nodes = cluster.start('a')
+    counts, complaint = generate('shoal-lww-dw0', nodes, 'clients 1', 'inserts 1 0', 'clients 16',
+                                 'inserts 1 0')
+    assert not complaint and counts == [0, 1, 0, 16] and node.status()['keys'] == 17, (counts, complaint)
+    counts, complaint = generate('shoal-overwrite', nodes, 'clients 1', 'fill 2', 'fill 2', 'updates 1 0')
+    assert not complaint and counts == [0, RECORDS, RECORDS, 1], (counts, complaint)
+    assert len(node.call('get', 'users', f'user{0:012}')['values']) == 1
+    assert generate('shoal-registers', nodes, 'clients 1', 'commits 2 2 0') == ([0, 1], '')
+    assert all(node.call('register_get', 'bank', f'acct000002{number:06}')['value'] for number in range(2))
+
+
+def test_a_modelled_volume_keeps_its_data_and_makes_each_sync_wait(tmp_path):
+    with volume(tmp_path / 'a') as place, open(place / 'file', 'w+b', buffering=0) as file:
+        data, begun = random.randbytes(20 * 4096), time.monotonic()
+        for at in range(0, len(data), 4096):
+            file.write(data[at:at + 4096])
+            os.fdatasync(file.fileno())
+        assert time.monotonic() - begun > 20 * LATENCY_US / 1e6
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        assert os.pread(file.fileno(), len(data), 0) == data
+    assert str(tmp_path) not in pathlib.Path('/proc/mounts').read_text()
+
+
+def test_writes_are_divided_by_those_of_the_fastest_other_store():
+    rates = {'Shoal': (60, 90, 10), 'Shoal before': (99, 99, 99), 'etcd': (10, 10, 90),
+             'Valkey': (20, 30, 20)}
+    stores = {name: [{'rate': rate} for rate in each] for name, each in rates.items()}
+    assert '| Puts | 3.00 (0.50–3.00) over Valkey |' in writes.summary({'here': {'Puts': stores}})
 
 
 def test_the_generator_counts_only_transfers_that_keep_the_total(cluster):
