@@ -338,7 +338,8 @@ static json_t *json_of_stats(const struct request_stats *stats, double seconds)
 static void report(const struct bench *bench)
 {
     const double seconds = (double)(shoal_now_us() - bench->begun_us) / 1e6;
-    struct request_stats all = bench->gets;
+    /* The gets of an update only fetch a key's first context, and would flatter its figures. */
+    struct request_stats all = bench->mode == MODE_UPDATE ? (struct request_stats){0} : bench->gets;
 
     request_stats_join(&all, &bench->puts);
     if (bench->arguments->json) {

@@ -136,6 +136,8 @@ def test_bench_replaces_what_its_own_puts_stored(cluster):
     assert update['puts']['requests'] == 200 and not update['all']['errors'], update
     assert get['gets']['requests'] == 100 and not get['not_found'] + get['siblings'], get
     tool(DONE, 'bench', '--mode', 'insert', '--requests', '50', '--keys', '1000000000')
+    fresh = tool.json(DONE, 'bench', '--mode', 'update', '--requests', '200', '--keys', '20', '--depth', '1')
+    assert fresh['gets']['requests'] >= 1 and fresh['all'] == fresh['puts'], fresh
 
 
 def test_bench_keeps_a_rate_and_counts_latency_from_the_due_time(cluster):
