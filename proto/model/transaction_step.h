@@ -67,6 +67,13 @@ static inline bool step_releases(enum step_kind kind)
     return kind <= STEP_FORGET;
 }
 
+/* Whether the step announces a `decide`, so that a new home can prepare its ballot meanwhile. To
+ * the state, and to a node of 0.15, it is a peek. */
+static inline bool step_primes(const struct step *step)
+{
+    return step->kind == STEP_PEEK && step->write.action == REGISTER_PUT;
+}
+
 static inline bool step_shows_value(const struct step *step)
 {
     return step->kind > STEP_DECIDE && step->write.action == REGISTER_GET;

@@ -82,6 +82,8 @@ static void begin_locks(struct requests *requests, struct transaction *txn)
         (struct register_request){.action = is_snapshot(txn) ? REGISTER_GET : REGISTER_CHECK};
     if (txn->count > 2 && !home->asked.hot && !is_aborted(txn))
         transaction_send(requests, txn, home, &step);
+    else if (txn->count > 1 && txn->attempts == 1 && !is_aborted(txn) && !is_snapshot(txn))
+        transaction_prime_home(requests, txn);
 }
 
 /* The id under which the home keeps the outcome. If the client has given none, any will do that

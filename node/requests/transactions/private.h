@@ -151,6 +151,8 @@ void phases_advance(struct requests *requests, struct transaction *txn);
 /* replies.c. If the step cannot be sent, it counts as failed at once. */
 void transaction_send(struct requests *requests, struct transaction *txn,
                       struct transaction_item *item, const struct step *step);
+/* Lets a home that may be new prepare its ballot while the guests are locked. */
+void transaction_prime_home(struct requests *requests, struct transaction *txn);
 /* Gives up the locks that a lost attempt holds or waits for, unless its answer depends on them. */
 void transaction_withdraw(struct requests *requests, struct transaction *txn);
 

@@ -331,6 +331,29 @@ void transaction_send(struct requests *requests, struct transaction *txn,
         fail_step(requests, txn, item, RPC_OVERLOADED, "this node has too much under way");
 }
 
+/* If this loop has a record of the home, or the client expects a value there, it is not new. */
+void transaction_prime_home(struct requests *requests, struct transaction *txn)
+{
+    const struct rpc_item *home = &home_of(txn)->asked;
+    uint8_t room[REGISTER_NAME_SIZE_MAX];
+    struct key_preflist preflist;
+    struct store_key key;
+    struct call *call;
+
+    if (home->write.match != 0 || home->write.condition == REGISTER_IF_EXISTS)
+        return;
+    cluster_register_preflist(requests->cluster, requests->cluster->epoch, home->bucket, home->key,
+                              &preflist);
+    key = replica_key(&preflist, bytes_of(NULL, 0), register_name(home->bucket, home->key, room));
+    if (!store_lacks(requests->replica->store, &key))
+        return;
+    call = call_register(requests, (struct call_for){CALL_STEP, txn, 0}, home,
+                         &(struct step){.kind = STEP_PEEK, .write.action = REGISTER_PUT},
+                         MAX(timeout_of(requests->env, txn), (uint32_t)CLEANUP_MS));
+    if (call)
+        call_abandon(call);
+}
+
 /* Nobody waits for these steps. If one is lost or overtakes its `lock`, that lock takes its turn,
  * and the ordinary `unlock` follows. */
 void transaction_withdraw(struct requests *requests, struct transaction *txn)

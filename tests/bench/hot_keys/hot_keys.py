@@ -4,7 +4,7 @@
 its goal. Each cluster has three nodes, whose syncs are slowed so that rounds set the pace.
 
 shapes  Commits of many shapes, from the Python client, at nodes of this tree and of 0.15 at the same time.
-        Each must keep 0.8 of its rate, or 0.7 if the client marks a new register. No caller may starve:
+        Each must keep 0.8 of its rate. No caller may starve:
         `fewest` counts the unluckiest one's commits.
 ways    Three kinds of order through each library, HTTP and the tool. Each must reach 0.7 of the first.
 sale    500 buyers take 1,000 items, each with an order and an event. No call may fail, nor a bystander's."""
@@ -60,9 +60,6 @@ SHAPES = [
     'create orders new, add credit new, put latest busy',
     'create orders new, take stock busy, check closed busy',
     'create log new, take a busy | take a busy, take b busy',
-]
-# The client marks a register that turns out to be new, which costs the commit a further round.
-WRONG_GUESSES = [
     'create orders new, put outbox new, take credit new',
 ]
 VERBS: dict[str, Callable[[str, str], Any]] = {
@@ -207,11 +204,11 @@ def compare_shapes(_: Cluster, nodes: list[Node], flags: argparse.Namespace) -> 
         old_nodes = start(other, flags.old or old_shoald(), flags.sync_ms)
         asyncio.run(both(functools.partial(ops_of, 'add credit quiet'), 1))  # so these are not new
         print(f'\n{"commits a second":56}{"0.15":>6}{"now":>6}{"ratio":>7}{"fewest":>8}{"failed":>8}')
-        for shape in SHAPES + WRONG_GUESSES:
+        for shape in SHAPES:
             old, now = asyncio.run(both(functools.partial(ops_of, shape), flags.seconds))
             ratio = now.rate / old.rate
             yield report(f'{shape:56}{old.rate:6.0f}{now.rate:6.0f}{ratio:7.2f}{now.fewest:8}{now.failed:8}',
-                         ratio >= (0.8 if shape in SHAPES else 0.7) and now.fewest > 0 and not now.failed)
+                         ratio >= 0.8 and now.fewest > 0 and not now.failed)
 
 
 def compare_ways(cluster: Cluster, nodes: list[Node], flags: argparse.Namespace) -> Iterator[bool]:
