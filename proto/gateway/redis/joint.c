@@ -23,7 +23,15 @@ static_assert((int)REDIS_JOINT_KEYS_MAX <= (int)RPC_TRANSACTION_ITEMS_MAX);
 #define SNAPSHOT_LIMIT "16 MiB of values to read"
 static_assert(RPC_TRANSACTION_BYTES_MAX == 4 << 20 && RPC_SNAPSHOT_BYTES_MAX == 16 << 20);
 
-enum { OP_OVERHEAD = 64 }; /* the most that a packed op takes beside its names and its value */
+enum {
+    OP_OVERHEAD = 64, /* the most that a packed op takes beside its names and its value */
+    /* From so many misses for each write on, reads and writes go in separate runs. That takes more
+     * round trips, so it is done only if a read can be as quick as NEAR_US. The second number holds
+     * once a connection's runs have been shortened, because a short run cannot reach the first. */
+    MISSES_PER_WRITE = 7,
+    MISSES_PER_WRITE_AGAIN = 4,
+    NEAR_US = 10 * 1000,
+};
 
 static struct redis_step *first_step(const struct redis_joint *joint)
 {
@@ -108,10 +116,24 @@ static void split(struct redis_joint *joint, bool cluster_failed)
     end(joint);
 }
 
+/* Notes how much a piece has read, and returns whether its command now goes key by key. Large
+ * values are deleted in that way, because a commit would store them again while it locks them. */
+static bool weigh_piece(const struct redis_joint *joint, bool is_large)
+{
+    struct redis_command *root = first_step(joint)->root;
+
+    if (!root->in_pieces || !serves_one_command(joint))
+        return false;
+    root->reads_little = !is_large;
+    gateway_touch(root->session->connection);
+    return is_large && redis_deletes_go_by_key(TAILQ_FIRST(&joint->runs));
+}
+
 static void exceed(struct redis_joint *joint, const char *limit)
 {
     if (serves_one_command(joint))
         redis_exceeds_limit(first_step(joint)->root, joint->slot_count, limit);
+    (void)weigh_piece(joint, true);
     split(joint, false);
 }
 
@@ -332,12 +354,45 @@ static void apply(struct redis_joint *joint)
 
 /* --- replies --- */
 
-static void note_read(struct redis_slot *slot, const struct shoal_register *found)
+static void note_read(struct redis_joint *joint, struct redis_slot *slot,
+                      const struct shoal_register *found)
 {
+    joint->keys->is_near |= joint->keys->gateway->now_us < joint->began_us + NEAR_US;
     slot->version = found->version;
     slot->state = (struct redis_state){.exists = found->exists,
                                        .value = bytes_of(found->value.data, found->value.size),
                                        .expires_ms = found->expires_ms};
+}
+
+/* A commit's check of an absent key leaves a record on the nodes. Returns whether there would be so
+ * many that the runs with several commands have been shortened instead, as after a conflict. */
+static bool shortens_for_misses(const struct redis_joint *joint)
+{
+    bool is_written[REDIS_JOINT_KEYS_MAX] = {}, shortens = false;
+    unsigned writes = 0, misses = 0;
+    const struct redis_step *step;
+    const struct redis_run *run;
+
+    TAILQ_FOREACH(run, &joint->runs, link)
+    {
+        TAILQ_FOREACH(step, &run->steps, link)
+        {
+            writes += step->action.change != CHANGE_NONE;
+            is_written[step->place] |= step->action.change != CHANGE_NONE;
+        }
+    }
+    for (unsigned i = 0; i < joint->slot_count; i++)
+        misses += !is_written[i] && !joint->slots[i].state.exists;
+    TAILQ_FOREACH(run, &joint->runs, link)
+    {
+        const unsigned ratio = run->session->lost ? MISSES_PER_WRITE_AGAIN : MISSES_PER_WRITE;
+
+        if (misses >= ratio * writes && !has_one_command(run)) {
+            redis_run_note(run, true);
+            shortens = true;
+        }
+    }
+    return shortens;
 }
 
 static void take_get(struct gateway_call *call, struct shoal_reply *reply)
@@ -346,14 +401,15 @@ static void take_get(struct gateway_call *call, struct shoal_reply *reply)
     struct redis_joint *joint = slot->joint;
     struct shoal_register found = shoal_register_of(reply);
 
+    /* Even the values that no step needs count, because a commit would store them again. */
+    joint->read_size += found.value.size;
     if (slot->need == NEED_PRESENCE)
         found.value.size = 0;
-    joint->get_failed |=
-        reply->failed || joint->copies_size + found.value.size > REDIS_JOINT_SIZE_MAX;
+    joint->get_failed |= reply->failed || joint->read_size > REDIS_JOINT_SIZE_MAX;
     joint->cluster_failed |=
         reply->failed && strcmp(redis_error_code(reply->code, true), "UNAVAILABLE") == 0;
     if (!joint->get_failed) {
-        note_read(slot, &found);
+        note_read(joint, slot, &found);
         redis_keep_value(&slot->state);
         joint->copies_size += found.value.size;
         joint->call.connection->held += found.value.size;
@@ -364,6 +420,8 @@ static void take_get(struct gateway_call *call, struct shoal_reply *reply)
     joint->copies_size = 0;
     if (joint->get_failed)
         split(joint, joint->cluster_failed);
+    else if (joint->keys->is_near && shortens_for_misses(joint))
+        end(joint);
     else
         apply(joint);
 }
@@ -377,7 +435,12 @@ static void take_snapshot(struct redis_joint *joint, struct shoal_reply *reply)
         struct shoal_register found = {0};
 
         is_whole = is_whole && (at->need == NEED_NOTHING || shoal_snapshot_next(&snapshot, &found));
-        note_read(at, &found);
+        note_read(joint, at, &found);
+        joint->read_size += found.value.size;
+    }
+    if (weigh_piece(joint, joint->read_size > REDIS_JOINT_SIZE_MAX)) {
+        end(joint);
+        return;
     }
     if (is_whole) {
         apply(joint);
@@ -483,6 +546,7 @@ void redis_joint_begin(struct redis_joint *joint)
     bool reads = false;
 
     joint->has_begun = true;
+    joint->began_us = joint->keys->gateway->now_us;
     joint->call.done = call_done;
     joint->call.connection = TAILQ_FIRST(&joint->runs)->session->connection;
     TAILQ_FOREACH(run, &joint->runs, link)

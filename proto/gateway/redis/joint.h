@@ -20,8 +20,10 @@ enum redis_run_kind {
 
 struct redis_run {
     TAILQ_ENTRY(redis_run) link;
+    LIST_ENTRY(redis_run) in_session;
     struct redis_runs *list; /* the waiting runs, or those of its joint turn */
     struct redis_session *session;
+    const struct redis_command *piece_of; /* NULL unless it is a piece */
     struct redis_steps steps;
     enum redis_run_kind kind;
     bool alone;  /* it shares its joint turn with no other run */
@@ -57,8 +59,10 @@ struct redis_joint {
     unsigned gets;
     bool get_failed, cluster_failed;
     uint64_t formed_in; /* the pass of claims.c */
+    uint64_t began_us;
     uint64_t lapses_us; /* when its claims end at the latest */
     size_t size;        /* of its runs */
+    size_t read_size;   /* of the values that it has read */
     unsigned slot_count;
     struct redis_slot *slots;
     size_t copies_size; /* the share of call.connection->held for the values that it keeps */

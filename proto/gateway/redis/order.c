@@ -5,7 +5,8 @@
  * New steps wait in their connection's backlog. At any time, a connection has under way either
  * steps for a single key, whose queue keeps them in order (keys.c), or one run (joint.h). A run
  * takes as many commands as one transaction can hold, so a long pipeline needs few round trips. A
- * few commands are faster one after the other, and then lock nothing.
+ * few commands are faster one after the other, and then lock nothing. Only the pieces of one long
+ * command are under way side by side, because they need no order among themselves.
  *
  * With --redis-non-atomic, commands for single keys do not wait for each other. */
 #include "proto/base/memory.h"
@@ -29,6 +30,9 @@ enum {
     CREDIT_UNIT = 8,
     CREDIT_MAX = CREDIT_UNIT * RUN_STEPS_MAX,
     FAILURES_MAX = 2,
+    /* While the gateway has so many pieces under way, no command gets a second one. Otherwise they
+     * would fill the line for claims. */
+    PIECES_MAX = 10,
 };
 
 static struct gateway *gateway_of(const struct redis_session *session)
@@ -89,8 +93,9 @@ void redis_exceeds_limit(struct redis_command *root, unsigned key_count, const c
     const bool may_split = may_go_by_key(root);
 
     if (goes_in_pieces(root)) {
+        root->in_pieces = true;
         root->piece_keys = key_count / 2;
-        root->by_key = root->piece_keys <= 1;
+        root->by_key |= root->piece_keys <= 1;
     } else if (may_split && gateway_of(root->session)->settings->redis_non_atomic) {
         root->by_key = true;
     } else if (root->answer.size == 0) {
@@ -200,7 +205,8 @@ static bool is_worth_it(const struct redis_session *session, const struct draft 
 
 static bool stays_apart(const struct redis_command *root)
 {
-    return root->apart || root->by_key || root->answer.size > 0 || root->wanted > 0;
+    return root->apart || root->in_pieces || root->by_key || root->answer.size > 0 ||
+           root->wanted > 0;
 }
 
 /* Adds later commands to a draft that has the first one, unless they are too few to gain by it. */
@@ -242,7 +248,9 @@ static void send_run(struct redis_session *session, const struct draft *draft,
         TAILQ_INSERT_TAIL(&run->steps, step, link);
         run->alone |= step->alone || step->root->apart;
     } while (step != draft->last);
-    session->run = run;
+    LIST_INSERT_HEAD(&session->runs, run, in_session);
+    run->piece_of = step->root->in_pieces ? step->root : NULL;
+    gateway_of(session)->redis->pieces += step->root->in_pieces;
     redis_claims_ask(run);
 }
 
@@ -266,7 +274,8 @@ static void run_free(struct redis_run *run)
     TAILQ_REMOVE(run->list, run, link);
     for (unsigned i = 0; i < run->key_count; i++)
         redis_keys_leave(run->keys[i]);
-    run->session->run = NULL;
+    LIST_REMOVE(run, in_session);
+    gateway_of(run->session)->redis->pieces -= run->piece_of != NULL;
     mem_free(run);
 }
 
@@ -292,8 +301,10 @@ void redis_run_note(const struct redis_run *run, bool had_conflict)
 
 void redis_order_close(struct redis_session *session)
 {
-    if (session->run)
-        run_free(session->run);
+    for (struct redis_run *run = LIST_FIRST(&session->runs), *next; run; run = next) {
+        next = LIST_NEXT(run, in_session);
+        run_free(run);
+    }
     buffer_fini(&session->busy_key);
 }
 
@@ -322,7 +333,7 @@ static void send_by_key(struct redis_session *session)
     }
 }
 
-/* Sends the first command, and perhaps more, while the connection has nothing under way. */
+/* Sends the first command, and perhaps more, while the connection has no other one under way. */
 static void send_next(struct redis_session *session, struct redis_step *first)
 {
     struct draft_key keys[REDIS_JOINT_KEYS_MAX];
@@ -335,11 +346,13 @@ static void send_next(struct redis_session *session, struct redis_step *first)
     }
     if (add_command(&draft, keys, first)) {
         extend(session, &draft, keys);
-    } else if (!goes_in_pieces(first->root)) {
+    } else if (goes_in_pieces(first->root)) {
+        first->root->in_pieces = true;
+    } else {
         redis_exceeds_limit(first->root, draft.key_count, TOO_MANY_KEYS);
         return;
     }
-    if (draft.key_count > 1) {
+    if (draft.key_count > 1 || first->root->in_pieces) {
         send_run(session, &draft, keys);
         return;
     }
@@ -365,20 +378,29 @@ static bool need_not_wait(const struct redis_session *session, const struct redi
     if (keeps_order &&
         (session->queued_steps == 0 || !bytes_equal(first->key, buffer_bytes(&session->busy_key))))
         return false;
-    return !first->root->by_key && has_one_key(first);
+    return !first->root->by_key && !first->root->in_pieces && has_one_key(first);
+}
+
+static bool waits_for_runs(const struct redis_session *session, const struct redis_command *root)
+{
+    const struct redis_run *run = LIST_FIRST(&session->runs);
+
+    return run && (run->piece_of != root || root->by_key || !root->reads_little ||
+                   gateway_of(session)->redis->pieces >= PIECES_MAX);
 }
 
 void redis_order_send(struct redis_session *session)
 {
     struct redis_step *first;
 
-    if (!session->run && session->queued_steps == 0 && session->has_result) {
+    if (LIST_EMPTY(&session->runs) && session->queued_steps == 0 && session->has_result) {
         session->failures =
             session->has_failure && !TAILQ_EMPTY(&session->backlog) ? session->failures + 1 : 0;
         session->has_result = session->has_failure = false;
     }
     /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a step that has ended has left the backlog. */
-    while (!session->run && (first = TAILQ_FIRST(&session->backlog)) && !first->postponed) {
+    while ((first = TAILQ_FIRST(&session->backlog)) && first->root->wanted == 0 &&
+           !waits_for_runs(session, first->root)) {
         fail_if_hopeless(session, first->root);
         if (first->root->answer.size > 0)
             drop_step(session, first);

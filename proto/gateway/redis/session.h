@@ -110,6 +110,8 @@ struct redis_command {
     bool wrote, may_have_written;
     bool apart;          /* it shares no transaction with other commands */
     bool by_key;         /* each of its keys is served by itself */
+    bool in_pieces;      /* it is too long for one transaction */
+    bool reads_little;   /* its last piece had small values, so pieces go side by side */
     unsigned piece_keys; /* how many keys one of its pieces may have; 0: as many as possible */
     bool vetoed;         /* the MSETNX that is being applied has found a key that exists */
     bool aborted;        /* EXEC: a watched key has changed */
@@ -148,10 +150,10 @@ struct redis_session {
     bool blocked, closing;
 
     /* These belong to order.c. */
-    struct redis_steps backlog; /* steps that wait for earlier ones */
-    struct redis_run *run;      /* the run that is under way, or NULL */
-    unsigned queued_steps;      /* how many steps with a key have gone to their queues */
-    struct buffer busy_key;     /* the key of those steps; empty if they may have several */
+    struct redis_steps backlog;  /* steps that wait for earlier ones */
+    LIST_HEAD(, redis_run) runs; /* under way; if there are several, they are of one command */
+    unsigned queued_steps;       /* how many steps with a key have gone to their queues */
+    struct buffer busy_key;      /* the key of those steps; empty if they may have several */
     unsigned credit;
     bool lost; /* its last run that could have a conflict has had one */
     /* Whether steps have ended since it last had nothing under way, whether the cluster has failed

@@ -3,6 +3,7 @@
 import concurrent.futures
 import itertools
 import threading
+import time
 from collections.abc import Callable
 from typing import Any
 
@@ -158,6 +159,69 @@ def test_beyond_a_commit_writes_are_refused_and_the_others_go_in_pieces(cluster:
     assert redis('mget', *large) == [bytes(MIB)] * 17
     assert '16 MiB' in redis.pipeline('multi', ['mget', *large], 'exec')[-1]
     assert redis('del', *large) == 17
+
+
+def test_large_values_are_deleted_without_a_commit_unless_that_must_be_atomic(cluster: Cluster) -> None:
+    node, proxy, gateway = start_behind_proxy(cluster, '--timeout-ms', '60000')
+
+    def count_calls(count: int, size: int, *commands: list[Any]) -> tuple[int, int]:
+        redis = gateway.connect()
+        for name in names_of(count):
+            node.call('register_put', 'redis', name, bytes(size))
+        proxy.requests.clear()
+        assert sum(redis.pipeline(*commands)) == count
+        calls = len(proxy.heard(SNAPSHOT)), len(proxy.heard(COMMIT))
+        assert redis('exists', *names_of(count)) == 0
+        return calls
+    assert count_calls(3, MIB, ['del', *names_of(100)]) == (1, 1)
+    assert count_calls(3, MIB, ['del', *names_of(300)]) == (1, 0)
+    assert count_calls(17, MIB, ['del', *names_of(17)]) == (1, 0)
+    assert count_calls(3, MIB, *(['del', name] for name in names_of(10))) == (0, 0)
+
+
+def test_pieces_go_side_by_side_and_no_later_command_overtakes_one(cluster: Cluster) -> None:
+    _, proxy, gateway = start_behind_proxy(cluster, '--timeout-ms', '60000')
+    redis, names = gateway.connect(), names_of(1250)
+    assert redis.pipeline(*(['set', name, 1] for name in names)) == ['OK'] * 1250
+    assert redis('mget', *names, *names) == [b'1'] * 2500
+    proxy.requests.clear()
+    proxy.faults[COMMIT] = ['unavailable', 'planted', {'may_apply': True}]
+    redis.send(['del', *names, *names[:10]], ['set', 'after', 1])
+
+    def pieces() -> set[bytes]:
+        return {options['request_id'] for _, options in proxy.heard(COMMIT)}
+    wait_until('ten pieces are in doubt', lambda: len(pieces()) >= 10)
+    assert gateway.connect()('get', 'after') is None and len(proxy.heard(SNAPSHOT)) == 10
+    proxy.faults.clear()
+    assert [redis.receive(), redis.receive()] == [1250, 'OK']
+
+    # The last piece has room for the later commands, and there is room for further pieces.
+    assert redis('mset', 'k0', 1, 'k149', 1) == 'OK'
+    proxy.requests.clear()
+    proxy.faults[COMMIT] = ['unavailable', 'planted', {'may_apply': True}]
+    redis.send(['del', *names[:150]], *(['set', name, 2] for name in names_of(8, 'later')))
+    wait_until('both pieces are in doubt', lambda: len(pieces()) >= 2)
+    assert gateway.connect()('get', 'later0') is None
+    assert {len(items) for items, _ in proxy.heard(COMMIT)} == {100, 50}
+    proxy.faults.clear()
+    assert [redis.receive() for _ in range(9)] == [2] + ['OK'] * 8
+
+
+def test_many_misses_of_a_pipeline_are_in_no_commit_unless_round_trips_are_long(cluster: Cluster) -> None:
+    _, proxy, gateway = start_behind_proxy(cluster)
+
+    def count_ops() -> int:
+        proxy.requests.clear()
+        answers = gateway.connect().pipeline(
+            'set n 0', *(['get', f'k{i}'] if i % 10 else ['incr', 'n'] for i in range(400)))
+        assert answers[1:] == [None if i % 10 else i // 10 + 1 for i in range(400)]
+        return sum(len(items) for items, _ in proxy.heard(COMMIT))
+    proxy.edit = lambda _: time.sleep(0.02)  # as between regions
+    assert count_ops() > 300
+    proxy.edit = None
+    redis = gateway.connect()
+    wait_until('the gateway has seen a quick read',
+               lambda: all(redis('mget', 'a', 'b') for _ in range(20)) and count_ops() < 100)
 
 
 def test_only_deletes_go_key_by_key_if_a_commit_finds_no_room(cluster: Cluster) -> None:
