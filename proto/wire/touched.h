@@ -4,7 +4,7 @@
  * whole (proto/tool/backup/whole/README.md). */
 #pragma once
 
-#include "proto/wire/auth.h"
+#include "proto/wire/choice.h"
 
 enum { TOUCHED_BUCKETS_MAX = 64 };
 
@@ -17,15 +17,6 @@ enum touched_state {
     TOUCHED_UNREACHED, /* none has answered, but one may do so later */
     TOUCHED_LOST,      /* this cursor can never have one again */
 };
-
-/* A *choice* is a list of whole names and prefixes of buckets. An empty one has all buckets.
- *
- *     entry   is_prefix u8 | u8 size, name */
-void choice_append(struct buffer *choice, struct bytes name, bool is_prefix);
-void choice_append_token(struct buffer *choice, const struct auth_token *token);
-/* Returns false at the end, or if the choice is malformed, which sets `choice->failed`. */
-bool choice_next(struct reader *choice, struct bytes *ret_name, bool *ret_is_prefix);
-bool choice_has(struct bytes choice, struct bytes bucket);
 
 struct touched_parameter {
     struct bytes cursor; /* an empty one begins a watch */

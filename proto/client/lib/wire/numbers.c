@@ -18,7 +18,8 @@
     X(CHANGE, FORM_OWN) X(SCAN, FORM_OWN) X(CHANGES, FORM_PLAIN) X(BUCKETS, FORM_PLAIN)            \
     X(COMPACT, FORM_PLAIN) X(GROUP, FORM_PLAIN) X(FOLLOW, FORM_OWN) X(ANNOUNCE, FORM_PLAIN)      \
     X(DECLARE_INDEX, FORM_OWN) X(DROP_INDEX, FORM_OWN) X(INDEXES, FORM_PLAIN)                      \
-    X(REGISTER_COMMIT, FORM_OWN) X(REGISTER_SNAPSHOT, FORM_OWN) X(TOUCHED, FORM_PLAIN)
+    X(REGISTER_COMMIT, FORM_OWN) X(REGISTER_SNAPSHOT, FORM_OWN) X(TOUCHED, FORM_PLAIN)     \
+    X(CUT, FORM_PLAIN)
 
 /* The options of struct shoal_request that are sent to the node. */
 #define OPTIONS(X)                                                                                 \
