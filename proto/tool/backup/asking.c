@@ -20,7 +20,7 @@ enum { SHORT_GET_MS = 1000 }; /* the timeout of a get once another has failed fo
 struct worker {
     struct diff *diff; /* NULL while the worker has no part */
     bool asking;
-    bool is_wide;     /* The watch has made its last request read most regions. */
+    bool is_wide;     /* The cut has made its last request read most regions. */
     bool wants_large; /* The next key is large. Only one worker at a time may ask for such a key. */
     uint64_t due_us, failing_us;
 };
@@ -111,10 +111,18 @@ static uint32_t timeout_of_get(const struct run *run)
     return given_ms == 0 && run->lacks_registers ? SHORT_GET_MS : given_ms;
 }
 
+/* Saves the newest replica of an unsettled register. Its hash is one that no owner has, so that the
+ * next pass looks at the register again. */
+static bool leave_unsettled(struct run *run, const struct backup_entry *entry,
+                            struct changes_record *record)
+{
+    record->hash = digest64(record->entry);
+    return cutting_postpone(run, &entry->listed);
+}
+
 /* Reads a register whose replicas differ, and replaces its record with the result. The newest
- * replica may hold a write that never takes effect, and only a get decides that. A region that is
- * cut off from the others cannot decide, and saves the replica that it has. If the cluster
- * uses transactions, the watch tries again after the pass.
+ * replica may hold a write that never takes effect, and without a cut only a get decides that. A
+ * region that is cut off from the others cannot decide, and saves the replica that it has.
  *
  * The get has to write, so it fails while the disks are full. The register is then left out like a
  * damaged key. Further registers get a single short attempt, or each would take all of
@@ -126,15 +134,17 @@ static bool settle_register(struct run *run, const struct backup_entry *entry,
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
     int r;
 
-    if (run->watch.used && shoal_now_us() < run->cut_off_until_us)
-        return watch_postpone(run, &entry->listed);
+    if (cutting_settles(run) || shoal_now_us() < run->cut_off_until_us)
+        return leave_unsettled(run, entry, record);
+    run->gets++;
     for (uint64_t failing_us = 0;; wait_readable(-1, RETRY_PAUSE_US)) {
         shoal_reply_fini(&reply);
         r = shoal_register_get(run->tool->shoal, entry->listed.bucket, entry->listed.key, &options,
                                &reply);
         if (r == 0 && reply.failed && shoal_regions_of(&reply).cause[0]) {
             run->cut_off_until_us = shoal_now_us() + CUT_OFF_US;
-            return watch_postpone(run, &entry->listed);
+            run->cut.is_cut_off = true;
+            return leave_unsettled(run, entry, record);
         }
         if (r || run->lacks_registers ||
             !retry_repeats(&run->patience, run->tool, &reply, &failing_us))
@@ -204,6 +214,20 @@ static bool settle_records(struct run *run, struct bytes *records, struct buffer
     return true;
 }
 
+static bool has_register(struct bytes records)
+{
+    struct reader reader = {.rest = records};
+
+    for (struct changes_record record; changes_record_next(&reader, &record);) {
+        struct shoal_page page = {.rest = shoal_view(record.entry.data, record.entry.size)};
+        struct shoal_entry entry;
+
+        if (shoal_page_next(&page, &entry) && shoal_entry_version(&entry) > 0)
+            return true;
+    }
+    return false;
+}
+
 /* --- workers --- */
 
 static void release(struct worker *worker)
@@ -267,8 +291,7 @@ static bool ask(struct run *run, struct worker *worker, unsigned tag)
     int r;
 
     options.set &= SHOAL_OPTION_CONSISTENCY | SHOAL_OPTION_R | SHOAL_OPTION_TIMEOUT_MS;
-    watch_fit_level(run, &options);
-    worker->is_wide = run->watch.wide;
+    worker->is_wide = cutting_fit_level(run, &options);
     pack_array(&packed, run->for_export ? 6 : 4 + (grouped > 0));
     pack_array(&packed, scope->bucket_count);
     for (unsigned i = 0; i < scope->bucket_count; i++)
@@ -304,14 +327,25 @@ static bool has_same_prefixes(const struct backup_scope *scope, struct bytes tol
     return reader.rest.size == 0;
 }
 
+static bool take_records(struct run *run, struct worker *worker, uint64_t last,
+                         struct bytes records)
+{
+    CLEANUP(buffer_fini) struct buffer settled = {0};
+
+    if (!settle_records(run, &records, &settled))
+        return false;
+    run->cut.has_met_register = run->cut.has_met_register || has_register(records);
+    return after_step(run, worker, diff_take_records(worker->diff, last, records));
+}
+
 static bool take_reply(struct run *run, struct worker *worker, const struct shoal_reply *reply)
 {
-    enum { DIFFERS, LAST, RECORDS, LARGE, PAUSE, PREFIXES };
+    enum { DIFFERS, LAST, RECORDS, LARGE, PAUSE, PREFIXES, LAYOUT };
     struct wanted keys[] = {
         {.name = "differs", .type = PACKED_BIN},   {.name = "last", .type = PACKED_UINT},
         {.name = "records", .type = PACKED_BIN},   {.name = "large", .type = PACKED_BOOL},
-        {.name = "pause_ms", .type = PACKED_UINT}, {.name = "prefixes", .type = PACKED_BIN}};
-    CLEANUP(buffer_fini) struct buffer settled = {0};
+        {.name = "pause_ms", .type = PACKED_UINT}, {.name = "prefixes", .type = PACKED_BIN},
+        {.name = "layout", .type = PACKED_UINT}};
     struct shoal_bytes result = reply->result;
 
     worker->asking = false;
@@ -320,8 +354,7 @@ static bool take_reply(struct run *run, struct worker *worker, const struct shoa
         return true;
     }
     if (reply->failed && worker->is_wide && shoal_regions_of(reply).cause[0]) {
-        run->watch.wide = false;
-        run->watch.doubt = "other regions could not be reached";
+        cutting_lose(run, "other regions could not be reached");
         worker->failing_us = 0;
         return true;
     }
@@ -334,6 +367,7 @@ static bool take_reply(struct run *run, struct worker *worker, const struct shoa
         return dir_fail(run->dir, "the token has other buckets on %s than when the backup began",
                         reply->node);
     }
+    cutting_check_layout(run, keys[LAYOUT].value.number);
     worker->due_us = shoal_now_us() + MIN(keys[PAUSE].value.number, (uint64_t)PAUSE_MS_MAX) * 1000;
     worker->wants_large = keys[LARGE].value.number != 0;
     if (keys[DIFFERS].found)
@@ -341,10 +375,7 @@ static bool take_reply(struct run *run, struct worker *worker, const struct shoa
                           diff_take_comparison(worker->diff, keys[DIFFERS].value.bytes));
     if (!keys[LAST].found)
         return true;
-    return settle_records(run, &keys[RECORDS].value.bytes, &settled) &&
-           after_step(
-               run, worker,
-               diff_take_records(worker->diff, keys[LAST].value.number, keys[RECORDS].value.bytes));
+    return take_records(run, worker, keys[LAST].value.number, keys[RECORDS].value.bytes);
 }
 
 /* Sends the requests that are due. `*ret_wait_ms` gets the time to wait for replies, or -1 when all
@@ -411,7 +442,7 @@ static bool step(struct run *run, struct worker *workers, int wait_ms)
     if (r || interrupted())
         return dir_fail(run->dir, "%s", r ? shoal_outcome_text(r) : "interrupted");
     show_progress(run, workers);
-    return (!replied || take_reply(run, &workers[reply.tag], &reply)) && watch_keep_up(run);
+    return (!replied || take_reply(run, &workers[reply.tag], &reply)) && cutting_keep_up(run);
 }
 
 bool run_ask(struct run *run)

@@ -45,10 +45,18 @@ struct backup_scope {
     struct backup_name prefixes[BACKUP_PREFIXES_MAX];
 };
 
+/* Whether a backup has its registers as they were at one moment (whole/README.md). */
+enum backup_moment {
+    BACKUP_MOMENT_UNKNOWN, /* a tool before 1.0 wrote it, or it has no registers and no cut */
+    BACKUP_ONE_MOMENT,
+    BACKUP_MANY_MOMENTS, /* it has registers, and its cut has failed */
+};
+
 struct backup_info {
     uint64_t number;     /* the first backup of a directory has 1 */
     uint64_t generation; /* The second number in the manifest's name (files/generation.h). */
     uint64_t begun_ms, ended_ms; /* the cluster's Unix time */
+    enum backup_moment moment;
     char cluster_id[17];
     uint8_t ring_seed[HASH_KEY_SIZE];
     struct key_limits limits; /* the limits of the saved cluster */

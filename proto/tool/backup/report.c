@@ -70,14 +70,15 @@ json_t *backup_json(const struct manifest *manifest, unsigned marks)
 
     for (unsigned i = 0; i < info->index_count; i++)
         (void)json_array_append_new(indexes, json_of_index(&info->indexes[i]));
-    return json_pack("{s:I, s:I, s:I, s:s, s:I, s:I, s:I, s:o, s:o, s:b, s:o}", "number",
+    return json_pack("{s:I, s:I, s:I, s:s, s:I, s:I, s:I, s:o, s:o, s:b, s:b, s:o}", "number",
                      (json_int_t)info->number, "begun_ms", (json_int_t)info->begun_ms, "ended_ms",
                      (json_int_t)info->ended_ms, "cluster_id", info->cluster_id, "keys",
                      (json_int_t)info->keys, "damaged", (json_int_t)(info->damaged - marks),
                      "bytes", (json_int_t)manifest_bytes(manifest), "buckets",
                      json_of_names(scope->buckets, scope->bucket_count), "bucket_prefixes",
                      json_of_names(scope->prefixes, scope->prefix_count), "shrunk",
-                     (info->generation & GENERATION_SHRUNK) != 0, "indexes", indexes);
+                     (info->generation & GENERATION_SHRUNK) != 0, "one_moment",
+                     info->moment == BACKUP_ONE_MOMENT, "indexes", indexes);
 }
 
 json_t *backup_json_text(const char *text)

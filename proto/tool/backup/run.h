@@ -5,7 +5,7 @@
 #pragma once
 
 #include "proto/tool/backup/diff.h"
-#include "proto/tool/backup/whole/watch.h"
+#include "proto/tool/backup/whole/cutting.h"
 #include "proto/tool/cli/progress.h"
 #include "proto/tool/cli/retry.h"
 
@@ -36,10 +36,11 @@ struct run {
     struct buffer added;    /* struct layer: those that this run has written */
     uint64_t unsaved_bytes; /* The size of the new layers that no saved manifest names yet. */
 
-    struct watch watch;
+    struct cutting cut;
     unsigned owner_count;      /* of each key in this region */
-    uint64_t cut_off_until_us; /* until then, the pass leaves all gets to the watch */
-    unsigned marks;            /* bits of enum backup_mark */
+    uint64_t cut_off_until_us; /* until then, the pass tries no get */
+    uint64_t gets;
+    unsigned marks; /* bits of enum backup_mark */
 
     json_t *damaged; /* the names of the first keys that could not be read */
     /* Some of the unreadable keys are registers whose state the cluster could not determine. */
@@ -73,7 +74,7 @@ MUST_CHECK bool run_restart_part(struct run *run, unsigned number);
 /* Checks the outcome of a call to libshoal and its reply. If either is a failure, it records the
  * cause and returns false. */
 MUST_CHECK bool run_check_reply(struct run *run, int outcome, const struct shoal_reply *reply);
-/* Lays the watch's patch over all parts, and clears it. */
-MUST_CHECK bool run_apply_patch(struct run *run);
+/* Merges some layers of the part if it has as many as it may. */
+MUST_CHECK bool run_make_room_for_layer(struct run *run, unsigned number);
 void run_note_layer(struct run *run, const struct layer *layer); /* that this run has written */
 void run_save_progress(struct run *run);

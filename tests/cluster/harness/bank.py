@@ -55,7 +55,8 @@ def balances(backups: Backups, number: int) -> dict[str, int]:
 def take_whole(backups: Backups, *arguments: str) -> dict[str, Any]:
     taken: dict[str, Any] = backups.take(*arguments)
     saved = balances(backups, taken['number'])
-    assert not taken['may_be_torn'] and sum(saved[key] for key in ACCOUNTS) == 0, taken
+    assert taken['one_moment'] and not taken['may_be_torn'], taken
+    assert sum(saved[key] for key in ACCOUNTS) == 0, taken
     return taken
 
 

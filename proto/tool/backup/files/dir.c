@@ -222,7 +222,41 @@ void dir_discard(struct backup_dir *dir, struct stream *stream)
     stream_fini(stream);
 }
 
+bool dir_reread(struct backup_dir *dir, struct stream *stream)
+{
+    struct stream reading = {.codec = stream->codec, .kind = stream->kind};
+    struct path path;
+
+    stream_write_end(stream);
+    if (fflush(stream->file) != 0)
+        stream_fail(stream, errno ? -errno : -EIO);
+    if (!dir_check_writing(dir, stream))
+        return false;
+    if (!(reading.file = file_open(unfinished_path(dir, stream, &path))))
+        return dir_fail_reading(dir, &path, -errno);
+    (void)fclose(stream->file);
+    stream_fini(stream);
+    stream_read_begin(&reading);
+    memcpy(reading.id, stream->id, STREAM_ID_SIZE);
+    *stream = reading;
+    return true;
+}
+
 /* --- manifests --- */
+
+/* The last bytes of a manifest's id record its `moment`. A field for it would make every backup
+ * unreadable for the tool of 0.15. */
+enum { MOMENT_SIZE = 4, MOMENT_AT = STREAM_ID_SIZE - MOMENT_SIZE };
+
+static const char *const moments[] = {[BACKUP_ONE_MOMENT] = "ONCE", [BACKUP_MANY_MOMENTS] = "MANY"};
+
+static enum backup_moment moment_of_id(const uint8_t id[static STREAM_ID_SIZE])
+{
+    for (enum backup_moment moment = BACKUP_ONE_MOMENT; moment <= BACKUP_MANY_MOMENTS; moment++)
+        if (memcmp(id + MOMENT_AT, moments[moment], MOMENT_SIZE) == 0)
+            return moment;
+    return BACKUP_MOMENT_UNKNOWN;
+}
 
 static bool load(struct backup_dir *dir, const struct path *path, struct manifest *ret_manifest)
 {
@@ -239,6 +273,7 @@ static bool load(struct backup_dir *dir, const struct path *path, struct manifes
     if (!stream.ended || !manifest_decode(bytes, ret_manifest))
         stream_fail(&stream, STREAM_E_DAMAGED);
     (void)fclose(stream.file);
+    ret_manifest->info.moment = moment_of_id(stream.id);
     return stream.outcome == 0 || dir_fail_reading(dir, path, stream.outcome);
 }
 
@@ -248,7 +283,11 @@ static bool save(struct backup_dir *dir, const struct manifest *manifest, const 
     uint8_t id[STREAM_ID_SIZE];
     struct stream stream = {.kind = STREAM_MANIFEST, .version = backup_version(&manifest->info)};
 
-    if (!sync_folder(dir, DATA) || !dir_draw_id(dir, id) || !create(dir, id, &stream))
+    if (!sync_folder(dir, DATA) || !dir_draw_id(dir, id))
+        return false;
+    if (manifest->info.moment != BACKUP_MOMENT_UNKNOWN)
+        memcpy(id + MOMENT_AT, moments[manifest->info.moment], MOMENT_SIZE);
+    if (!create(dir, id, &stream))
         return false;
     manifest_encode(manifest, &bytes);
     assert(bytes.size < MANIFEST_SIZE_MAX);

@@ -82,6 +82,8 @@ MUST_CHECK bool dir_create(struct backup_dir *dir, const uint8_t id[static STREA
 MUST_CHECK bool dir_check_writing(struct backup_dir *dir, const struct stream *stream);
 MUST_CHECK bool dir_commit_file(struct backup_dir *dir, struct stream *stream,
                                 const struct path *to);
+/* Ends the writing of an unfinished file, and lets the stream read it from its beginning. */
+MUST_CHECK bool dir_reread(struct backup_dir *dir, struct stream *stream);
 /* Removes the stream's unfinished file. After dir_commit_file it does nothing. */
 void dir_discard(struct backup_dir *dir, struct stream *stream);
 MUST_CHECK bool dir_draw_id(struct backup_dir *dir, uint8_t ret_id[static STREAM_ID_SIZE]);

@@ -1,129 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/backup/whole/patch.h"
 
-#include "proto/base/memory.h"
 #include "proto/model/register.h"
-
-#include <stdlib.h>
-
-enum { OVERHEAD_BYTES = 32 }; /* for a result's pointers, and for the allocator */
-
-struct result {
-    uint64_t position;
-    size_t order; /* how many results came before it */
-    struct bytes bucket, key;
-    struct shoal_register found;
-    uint64_t known_version;
-    uint8_t room[];
-};
-
-/* The results for one position. That is nearly always one register, but two keys may share it. */
-struct results {
-    struct result **at;
-    size_t count;
-};
 
 /* The item that replaces an old one. */
 struct new_item {
+    const struct patch_register *registers;
+    size_t count;
     struct layer_item item;
     struct buffer entries;
 };
 
-static struct results results_of(const struct buffer *pointers)
+static struct backup_entry names_of(const struct patch_register *chosen)
 {
-    return (struct results){(struct result **)(void *)pointers->data,
-                            pointers->size / sizeof(struct result *)};
-}
-
-void patch_add(struct patch *patch, const struct backup_info *info, struct bytes name,
-               struct shoal_register found, uint64_t known_version)
-{
-    const size_t size = sizeof(struct result) + name.size + found.value.size;
-    struct result *result = mem_alloc(size);
-    uint8_t *at = result->room;
-    const bool is_name =
-        register_name_split(bytes_copy_to(&at, name), &result->bucket, &result->key);
+    struct bytes bucket, key;
+    const bool is_name = register_name_split(chosen->name, &bucket, &key);
 
     assert(is_name);
-    result->position = backup_position(info, shoal_view(result->bucket.data, result->bucket.size),
-                                       shoal_view(result->key.data, result->key.size), true);
-    result->order = results_of(&patch->registers).count;
-    result->found = found;
-    result->found.value = shoal_view(
-        bytes_copy_to(&at, bytes_of(found.value.data, found.value.size)).data, found.value.size);
-    result->known_version = known_version;
-    buffer_append(&patch->registers, &result, sizeof(struct result *));
-    patch->bytes += size + OVERHEAD_BYTES;
+    return (struct backup_entry){.listed = {.bucket = shoal_view(bucket.data, bucket.size),
+                                            .key = shoal_view(key.data, key.size)}};
 }
 
-void patch_clear(struct patch *patch)
+static bool is_replaced(const struct new_item *fresh, const struct shoal_entry *listed)
 {
-    const struct results all = results_of(&patch->registers);
+    for (size_t i = 0; i < fresh->count; i++) {
+        const struct shoal_entry names = names_of(&fresh->registers[i]).listed;
 
-    for (size_t i = 0; i < all.count; i++)
-        mem_free(all.at[i]);
-    buffer_fini(&patch->registers);
-    patch->bytes = 0;
-}
-
-/* --- choosing a part's results --- */
-
-static int compare_names(const struct result *a, const struct result *b)
-{
-    const int order = bytes_compare(a->bucket, b->bucket);
-
-    return order != 0 ? order : bytes_compare(a->key, b->key);
-}
-
-static int compare_results(const void *left, const void *right)
-{
-    const struct result *a = *(struct result *const *)left, *b = *(struct result *const *)right;
-    const int order = compare_names(a, b);
-
-    if (a->position != b->position)
-        return a->position < b->position ? -1 : 1;
-    return order != 0 ? order : (a->order > b->order) - (a->order < b->order);
-}
-
-/* Returns the last result of each register in the part, sorted by position. */
-static struct results choose(const struct patch *patch, unsigned number, struct buffer *pointers)
-{
-    const struct results all = results_of(&patch->registers);
-    struct results chosen;
-    size_t kept = 0;
-
-    for (size_t i = 0; i < all.count; i++) {
-        if (all.at[i]->position >> (64 - PART_BITS) == number)
-            buffer_append(pointers, &all.at[i], sizeof(struct result *));
+        if (bytes_equal(bytes_of(names.bucket.data, names.bucket.size),
+                        bytes_of(listed->bucket.data, listed->bucket.size)) &&
+            bytes_equal(bytes_of(names.key.data, names.key.size),
+                        bytes_of(listed->key.data, listed->key.size)))
+            return true;
     }
-    chosen = results_of(pointers);
-    if (chosen.count > 1)
-        qsort(chosen.at, chosen.count, sizeof(struct result *), compare_results);
-    for (size_t i = 0; i < chosen.count; i++) {
-        struct result *result = chosen.at[i];
-
-        if (kept > 0 && compare_names(chosen.at[kept - 1], result) == 0) {
-            kept--;
-            result->known_version = MAX(result->known_version, chosen.at[kept]->known_version);
-        }
-        chosen.at[kept++] = result;
-    }
-    chosen.count = kept;
-    return chosen;
-}
-
-/* --- one position --- */
-
-static struct result *result_for(struct results results, const struct shoal_entry *listed)
-{
-    for (size_t i = 0; i < results.count; i++) {
-        struct result *result = results.at[i];
-
-        if (bytes_equal(result->bucket, bytes_of(listed->bucket.data, listed->bucket.size)) &&
-            bytes_equal(result->key, bytes_of(listed->key.data, listed->key.size)))
-            return result;
-    }
-    return NULL;
+    return false;
 }
 
 static void count_key(struct layer_item *item)
@@ -133,19 +42,16 @@ static void count_key(struct layer_item *item)
 }
 
 /* Copies the old entries of other keys. Returns false if one is malformed. */
-static bool keep_others(struct results results, struct bytes old, struct new_item *fresh)
+static bool keep_others(struct bytes old, struct new_item *fresh)
 {
     for (struct shoal_bytes rest = shoal_view(old.data, old.size); rest.size > 0;) {
         const struct shoal_bytes from = rest;
         struct backup_entry entry;
-        struct result *result;
 
         if (!backup_entry_next(&rest, &entry))
             return false;
-        if ((result = result_for(results, &entry.listed))) {
-            result->known_version = MAX(result->known_version, shoal_entry_version(&entry.listed));
+        if (is_replaced(fresh, &entry.listed))
             continue;
-        }
         buffer_append(&fresh->entries, from.data, from.size - rest.size);
         fresh->item.damaged |= entry.damaged;
         if (!entry.damaged)
@@ -155,109 +61,87 @@ static bool keep_others(struct results results, struct bytes old, struct new_ite
 }
 
 /* The item gets a hash that no owner has, so the next backup reads its position again. */
-static void add_results(struct results results, struct new_item *fresh)
+static void add_registers(struct new_item *fresh)
 {
-    for (size_t i = 0; i < results.count; i++) {
-        const struct result *result = results.at[i];
-        const struct backup_entry names = {
-            .listed = {.bucket = shoal_view(result->bucket.data, result->bucket.size),
-                       .key = shoal_view(result->key.data, result->key.size)}};
+    for (size_t i = 0; i < fresh->count; i++) {
+        const struct shoal_register state = fresh->registers[i].state;
+        const struct backup_entry names = names_of(&fresh->registers[i]);
 
-        if (!result->found.exists && result->known_version == 0)
-            continue; /* it was never written */
-        backup_entry_pack_register(&names, result->found, result->known_version, &fresh->entries);
+        if (state.version == 0)
+            continue;
+        backup_entry_pack_register(&names, state, state.version, &fresh->entries);
         count_key(&fresh->item);
     }
     fresh->item.hash = digest64(buffer_bytes(&fresh->entries));
     fresh->item.size = (uint32_t)fresh->entries.size;
+    fresh->item.gone = fresh->entries.size == 0;
 }
 
-/* --- one part --- */
-
-struct applying {
-    struct stack stack;
-    const struct layer_item *ahead; /* the first old item that has not been passed */
-    struct layer_writer writer;
-    struct part counts; /* only `keys` and `damaged` */
-    struct patched patched;
-};
-
-static bool replace_item(struct applying *applying, struct results results,
-                         const struct layer_item *old, struct new_item *fresh)
+static bool replace_item(struct patch *patch, const struct layer_item *old, struct new_item *fresh)
 {
     CLEANUP(buffer_fini) struct buffer entries = {0};
 
-    for (struct bytes piece; old->size > 0 && (piece = stack_entries(&applying->stack)).size > 0;)
+    for (struct bytes piece; old->size > 0 && (piece = stack_entries(&patch->stack)).size > 0;)
         buffer_append(&entries, piece.data, piece.size);
-    if (applying->stack.failed)
+    if (patch->stack.failed)
         return false;
-    if (!keep_others(results, buffer_bytes(&entries), fresh))
-        return stack_fail(&applying->stack);
-    add_results(results, fresh);
+    if (!keep_others(buffer_bytes(&entries), fresh))
+        return stack_fail(&patch->stack);
+    add_registers(fresh);
     if (bytes_equal(buffer_bytes(&entries), buffer_bytes(&fresh->entries)))
         return true;
-    if (!layer_add(&applying->writer, &fresh->item))
+    if (!layer_add(&patch->writer, &fresh->item))
         return false;
-    stream_write(&applying->writer.data, buffer_bytes(&fresh->entries));
-    applying->counts.keys = applying->counts.keys + fresh->item.keys - old->keys;
-    applying->counts.damaged = applying->counts.damaged + fresh->item.damaged - old->damaged;
-    applying->patched.keys += results.count;
-    applying->patched.added_weight += item_weight(&fresh->item);
-    applying->patched.hidden_weight += old->gone ? 0 : item_weight(old);
+    stream_write(&patch->writer.data, buffer_bytes(&fresh->entries));
+    patch->part.keys = patch->part.keys + fresh->item.keys - old->keys;
+    patch->part.damaged = patch->part.damaged + fresh->item.damaged - old->damaged;
+    patch->keys += fresh->count;
+    patch->added_weight += fresh->item.gone ? 0 : item_weight(&fresh->item);
+    patch->hidden_weight += old->gone ? 0 : item_weight(old);
     return true;
 }
 
-static bool apply_position(struct applying *applying, struct results results)
+static bool open_part(struct patch *patch)
+{
+    const struct layer_span span = {patch->number, patch->part.layer_count, patch->part.layers};
+
+    patch->is_open = true;
+    patch->writer.dir = patch->dir;
+    if (!stack_open(&patch->stack, patch->dir, span, true))
+        return false;
+    patch->stack.seeks = true;
+    patch->ahead = stack_next(&patch->stack);
+    return true;
+}
+
+bool patch_replace(struct patch *patch, uint64_t position, const struct patch_register *registers,
+                   size_t count)
 {
     static const struct layer_item none = {.gone = true};
-    struct new_item fresh = {.item.position = results.at[0]->position};
+    struct new_item fresh = {.registers = registers, .count = count, .item.position = position};
     bool has_old, good;
 
-    while (applying->ahead && applying->ahead->position < fresh.item.position)
-        applying->ahead = stack_next(&applying->stack);
-    has_old = applying->ahead && applying->ahead->position == fresh.item.position;
-    good = replace_item(applying, results, has_old ? applying->ahead : &none, &fresh);
+    assert(position >> (64 - PART_BITS) == patch->number);
+    if (!patch->is_open && !open_part(patch))
+        return false;
+    while (patch->ahead && patch->ahead->position < position)
+        patch->ahead = stack_next(&patch->stack);
+    has_old = patch->ahead && patch->ahead->position == position;
+    good = replace_item(patch, has_old ? patch->ahead : &none, &fresh);
     buffer_fini(&fresh.entries);
     return good;
 }
 
-static bool apply_all(struct applying *applying, struct results all)
+bool patch_finish(struct patch *patch)
 {
-    applying->stack.seeks = true;
-    applying->ahead = stack_next(&applying->stack);
-    for (size_t first = 0, end = 0; first < all.count; first = end) {
-        while (end < all.count && all.at[end]->position == all.at[first]->position)
-            end++;
-        if (!apply_position(applying, (struct results){all.at + first, end - first}))
-            return false;
-    }
-    return layer_finish(&applying->writer);
+    if (!layer_finish(&patch->writer))
+        return false;
+    part_replace(&patch->part, patch->part.layer_count, 0, &patch->writer.layer);
+    return true;
 }
 
-bool patch_apply(struct patch *patch, struct backup_dir *dir, unsigned number, struct part *part,
-                 struct patched *ret_patched)
+void patch_fini(struct patch *patch)
 {
-    CLEANUP(buffer_fini) struct buffer pointers = {0};
-    const struct results chosen = choose(patch, number, &pointers);
-    CLEANUP(mem_freep) struct applying *applying = mem_alloc(sizeof(*applying));
-    bool good;
-
-    *ret_patched = (struct patched){0};
-    if (chosen.count == 0)
-        return true;
-    applying->writer.dir = dir;
-    applying->counts = *part;
-    good = stack_open(&applying->stack, dir,
-                      (struct layer_span){number, part->layer_count, part->layers}, true) &&
-           apply_all(applying, chosen);
-    stack_close(&applying->stack);
-    layer_writer_fini(&applying->writer);
-    if (!good)
-        return false;
-    *ret_patched = applying->patched;
-    ret_patched->layer = applying->writer.layer;
-    part->keys = applying->counts.keys;
-    part->damaged = applying->counts.damaged;
-    part_replace(part, part->layer_count, 0, &ret_patched->layer);
-    return true;
+    stack_close(&patch->stack);
+    layer_writer_fini(&patch->writer);
 }
