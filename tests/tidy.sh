@@ -39,10 +39,10 @@ BEGIN {
     module("requests", "node/replica node/clients node/overload")
     module("listing", "node/replica node/clients node/overload")
     module("waiting", "node/peers node/clients")
-    module("touched", "node/requests")
+    module("cutting", "node/requests")
     module("background", "node/replica")
     module("control", "node/cluster")
-    allowed["node"] = " node node/status node/listing node/waiting node/touched" allowed["node/requests"] allowed["node/background"]
+    allowed["node"] = " node node/status node/listing node/waiting node/cutting" allowed["node/requests"] allowed["node/background"]
     module("status", "node")
     module("io", "node node/control")
 

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "node/cluster/cluster.h"
-#include "node/store/store.h"
+#include "node/store/places.h"
 
 struct replica;
 
@@ -15,6 +15,7 @@ struct replica;
 struct replica_op {
     struct store_key key;
     bool exclusive;
+    bool only_reads; /* though it is exclusive, it need not wait for the pause of a cut */
     /* Set before `run` if the key has only a damage marker (damage/markers.h). The outcome is then
      * STORE_E_ABSENT for an exclusive operation, so that any write replaces the marker, and
      * otherwise STORE_E_UNREADABLE. */
@@ -24,6 +25,7 @@ struct replica_op {
     /* Optional. If it returns true, `item_hash` is enough, and `run` is called at once with
      * REPLICA_UNREAD. */
     bool (*skips_read)(void *owner, struct replica_op *op);
+    const struct store_place *place; /* optional: it reads the record there, and has no key */
     uint64_t item_hash; /* the record's hash from the index, set before skips_read is called */
     void *owner;        /* the module that began the operation */
     uint64_t tag;

@@ -373,6 +373,7 @@ static struct peer_op *keep_message(struct replica *replica, uint64_t link,
         op->op.skips_read = hash_is_enough;
     if (message->kind == MESSAGE_JOIN) {
         op->op.exclusive = true;
+        op->op.only_reads = message->object.size == 0;
         op->op.skips_read = index_answers_join;
         op->op.run = serve_join;
     } else if (!apply) {

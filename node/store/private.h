@@ -43,6 +43,7 @@ struct pending {
     uint64_t segment, offset, size;
     uint64_t item_hash;  /* The hash of the record that is being read, or 0 if it is not known. */
     uint64_t refused_ms; /* When the disk first refused this read, or 0 if it has not. */
+    bool is_place;       /* it reads a former record, which the index no longer knows */
     bool waits;          /* the next tick repeats the read */
 };
 

@@ -6,6 +6,7 @@ fuzzers = {
   'channel': proto_dep,
   'client': client_dep,
   'compression': store_dep,
+  'cut': cutting_dep,
   'export': tool_dep,
   'gateway_http': [gateway_dep, declare_dependency(link_args: '-Wl,--wrap=shoal_unix_ms')],
   'gossip': gossip_dep,
@@ -27,7 +28,6 @@ fuzzers = {
   'seal': proto_dep,
   'terms': [terms_dep, dep_jansson],
   'token': proto_dep,
-  'touched': [touched_dep, tool_dep],
   'transaction': proto_dep,
 }
 

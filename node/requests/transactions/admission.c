@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-enum { STARTING_CHECK_MS = 10, HELD_CHECK_MS = 5 };
+enum { STARTING_CHECK_MS = 10, BACK_OFF_MS = 5 };
 
 /* --- the window --- */
 
@@ -107,33 +107,17 @@ void transaction_leave_window(struct requests *requests, struct transaction *txn
     txn->share.weight = 0;
 }
 
-/* --- a backup's hold --- */
-
-static bool is_held(const struct requests *requests, const struct transaction *txn)
+/* What has sent its lock back may last for a moment, so it would not help to try again at once. */
+bool transaction_backs_off(struct requests *requests, struct transaction *txn)
 {
-    for (unsigned i = 0; !is_snapshot(txn) && i < txn->count; i++) {
-        if (holds_cover(requests->transactions.holds, requests->env->now_ms,
-                        txn->items[i].asked.bucket))
-            return true;
-    }
-    return false;
-}
+    const uint64_t now_ms = requests->env->now_ms;
 
-/* Another loop's hold may begin earlier or end later than this one's, so a commit that was sent
- * back pauses in any case. */
-bool transaction_waits_for_hold(struct requests *requests, struct transaction *txn)
-{
-    struct env *env = requests->env;
-    const bool held = is_held(requests, txn);
-
-    if ((!txn->sent_back && !held) || env->now_ms >= txn->deadline_ms)
+    if (!txn->sent_back || now_ms >= txn->deadline_ms)
         return false;
-    env->counters.transactions_held += held && !txn->was_held;
-    txn->was_held |= held;
     txn->sent_back = false;
     transaction_leave_window(requests, txn, false);
     txn->phase = TRANSACTION_AWAITS_NODE;
-    timers_set(&requests->transactions.timers, &txn->timer, env->now_ms + HELD_CHECK_MS);
+    timers_set(&requests->transactions.timers, &txn->timer, now_ms + BACK_OFF_MS);
     return true;
 }
 
@@ -167,8 +151,6 @@ static int check_cluster(const struct requests *requests, const struct transacti
         why->reason = REASON_LACKS_FEATURE;
         return RPC_E_REFUSED;
     }
-    if (txn->was_held && txn->deadline_ms <= requests->env->now_ms)
-        return rpc_refuse(why, RPC_TIMEOUT, "a backup has held this commit until its timeout");
     if (txn->attempts > 0 && txn->deadline_ms <= requests->env->now_ms)
         return rpc_refuse(why, RPC_TIMEOUT, "this transaction has not got its locks in time");
     if (txn->deadline_ms <= requests->env->now_ms) {
@@ -193,7 +175,7 @@ void transaction_admit(struct requests *requests, struct transaction *txn)
                    requests->env->now_ms + STARTING_CHECK_MS);
     } else if (check_cluster(requests, txn, &why) != 0) {
         refuse(requests, txn, &why);
-    } else if (!transaction_waits_for_hold(requests, txn)) {
+    } else {
         enter_window(requests, txn, client);
     }
 }

@@ -290,7 +290,7 @@ void phases_advance(struct requests *requests, struct transaction *txn)
         transaction_withdraw(requests, txn);
     while (txn->waiting == 0) {
         if (txn->phase == TRANSACTION_UNLOCKS && txn->client &&
-            transaction_waits_for_hold(requests, txn))
+            transaction_backs_off(requests, txn))
             return;
         if (end_phase(requests, txn))
             continue;

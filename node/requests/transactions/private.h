@@ -37,7 +37,7 @@ enum transaction_outcome {
  *     a finisher               UNLOCKS -> FORGETS
  *     a looker                 LOOKS */
 enum transaction_phase {
-    TRANSACTION_AWAITS_NODE,   /* this node may not know the time yet, or a backup holds it */
+    TRANSACTION_AWAITS_NODE,   /* this node may not know the time yet, or it backs off */
     TRANSACTION_AWAITS_WINDOW, /* it has a ticket in the queue */
     TRANSACTION_PEEKS,
     TRANSACTION_PEEKS_AGAIN,
@@ -79,7 +79,7 @@ struct transaction {
     /* The first item in the client's order whose lock was refused, if the home must be told. */
     const struct transaction_item *loser;
     enum register_verdict refusal;
-    bool sent_back;    /* one of its locks was sent back, as by a backup's hold */
+    bool sent_back;    /* one of its locks was sent back */
     uint64_t after_ms; /* the next attempt's id must be later than this */
 
     /* The client's request. */
@@ -88,7 +88,6 @@ struct transaction {
     struct buffer block; /* the items point into it */
     bool changed;        /* one of its registers has differed between the two peeks */
     bool in_doubt;       /* one of this node's attempts may have committed, or may still do so */
-    bool was_held;       /* it has waited for a backup */
     bool excused;        /* if it fails, that is its client's fault (blame.h) */
     uint64_t begun_us, deadline_ms;
     uint64_t charged;     /* the bytes that count toward the client's limit */
@@ -134,9 +133,9 @@ void transaction_draw_attempt(struct requests *requests, struct transaction *txn
 /* admission.c */
 /* Lets the transaction begin, wait or fail. That may free it. */
 void transaction_admit(struct requests *requests, struct transaction *txn);
-/* If a backup holds the commit's next attempt back, this returns true, and admits it again later.
+/* If a lock of the commit was sent back, this returns true, and admits it again later.
  * Meanwhile it takes no room in the window, so that other requests do not wait for it. */
-bool transaction_waits_for_hold(struct requests *requests, struct transaction *txn);
+bool transaction_backs_off(struct requests *requests, struct transaction *txn);
 /* Takes it out of the queue or the window, if it is there. */
 void transaction_leave_window(struct requests *requests, struct transaction *txn, bool succeeded);
 

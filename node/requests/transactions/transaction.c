@@ -79,7 +79,6 @@ void transactions_fini(struct requests *requests)
     }
     map_fini(&transactions->helpers);
     timers_fini(&transactions->timers);
-    holds_fini(transactions->holds);
     buffer_fini(&transactions->callers);
     buffer_fini(&transactions->step);
 }

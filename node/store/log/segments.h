@@ -28,6 +28,7 @@ struct segment {
     bool stuck;
     /* After a read error, compaction leaves the segment alone until this time. */
     uint64_t rests_until_ms;
+    uint64_t kept_places; /* so many of its records are yet to be read (places.h) */
     /* For compression. */
     uint64_t compressible; /* the part of `live` that entry_is_compressible counts */
     uint64_t saved;        /* what `live` would grow by without compression */

@@ -2,6 +2,7 @@
 #include "node/store/upkeep/compaction.h"
 
 #include "node/store/memory.h"
+#include "node/store/places.h"
 #include "node/store/private.h"
 #include "node/store/upkeep/held.h"
 #include "node/store/upkeep/pace.h"
@@ -261,6 +262,7 @@ static void end_copies(struct store *store, struct effects *effects)
     /* The writes that replaced the other records must be synced as well, not the copies alone. */
     compaction->write = store->writer.last_number;
     compaction->state = COMPACTION_COPIED;
+    compaction->copied_ms = store->now_ms;
     if (compaction->victims.count == 0)
         end_compaction(store);
     else
@@ -555,7 +557,8 @@ bool store_compaction_has_work(const struct store *store)
     if (state == COMPACTION_IDLE)
         return store->compaction.look && !store_checkpoint_wanted(store);
     if (state == COMPACTION_COPIED)
-        return store->compaction.write <= store->writer.synced;
+        return store->compaction.write <= store->writer.synced &&
+               !store_places_delay_compaction(store);
     return (state == COMPACTION_READ || state == COMPACTION_COPY) && store_pace_may_copy(store) &&
            (!store_pace_applies(store) || store_reorder_is_behind(store));
 }
@@ -569,7 +572,7 @@ void store_compaction_turn(struct store *store, struct effects *effects)
     store_pace_renew(store);
     if (compaction->state == COMPACTION_READ && store->stopping)
         abandon(store);
-    if (compaction->state == COMPACTION_COPIED && synced)
+    if (compaction->state == COMPACTION_COPIED && synced && !store_places_delay_compaction(store))
         void_victims(store, effects);
     else if (compaction->state == COMPACTION_VOID && synced)
         forget_segments(store);

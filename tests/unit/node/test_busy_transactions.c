@@ -333,7 +333,6 @@ static uint64_t repeats_while_unreachable(struct fixture *f, unsigned machine, u
         node_rig_run(&f->rig, 1);
     }
     assert_int_equal(count_with(f, first, commits, ""), commits);
-    assert_int_equal(counters->transactions_held, 0);
     node_rig_run(&f->rig, 3000);
     return counters->transaction_attempts - before - commits;
 }
