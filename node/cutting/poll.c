@@ -126,8 +126,13 @@ static void finish(struct cutting *cutting, struct poll *poll, enum cut_state st
     poll_free(poll);
 }
 
+/* The loops that have paused must now rest too. If the next attempt came before that, they would
+ * refuse it while the others pause, and so on in turns. */
 static void fail_cut(struct cutting *cutting, struct poll *poll)
 {
+    const uint64_t took_us = cutting->requests->env->now_us - poll->begun_us;
+
+    poll->answer.rest_ms += CUT_PAUSE_SHARE * MIN(took_us / 1000, (uint64_t)pause_ms_of(poll));
     for (unsigned i = 0; i < poll->roll.count; i++)
         dismiss(cutting->requests->peers, poll, i);
     finish(cutting, poll, poll->is_busy ? CUT_MISSED : CUT_UNREACHED);

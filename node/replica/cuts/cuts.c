@@ -43,8 +43,8 @@ static void end_pause(struct replica *replica, struct cut *cut)
     assert(cut->is_paused && cuts->paused_count > 0);
     cut->is_paused = false;
     cuts->paused_count--;
-    cuts->rested_us[cut->kind] =
-        cut->paused_us + CUT_PAUSE_SHARE * (replica->env->now_us - cut->paused_us);
+    cuts->rested_us[cut->kind] = MAX(cuts->rested_us[cut->kind], cut->paused_us) +
+                                 CUT_PAUSE_SHARE * (replica->env->now_us - cut->paused_us);
     map_fini(&cut->homes);
     replica_list_move(&replica->starting, &cuts->delayed);
 }
@@ -103,24 +103,37 @@ static bool make_room(struct replica *replica, enum cut_kind kind)
     for (unsigned i = 0; i < cuts->count; i++) {
         struct cut *cut = cuts->at[i];
 
-        if (cut->kind == kind && cut->is_paused)
-            return false;
-        if (cut->kind == kind && (!idlest || cut->until_ms < idlest->until_ms))
+        if (cut->kind == kind && !cut->is_paused && (!idlest || cut->until_ms < idlest->until_ms))
             idlest = cut;
     }
-    if (count_of(cuts, kind) == CUTS_PER_KIND &&
+    if (count_of(cuts, kind) == CUTS_PER_KIND && idlest &&
         replica->env->now_ms + CUT_IDLE_MS >= idlest->until_ms + CUT_YIELDS_MS)
         cut_end(replica, idlest);
     return count_of(cuts, kind) < CUTS_PER_KIND;
+}
+
+/* Pauses may overlap, so that two backups do not defeat each other. But they run out together. */
+static uint64_t end_of_pause_ms(const struct replica *replica, const struct cut_order *order)
+{
+    uint64_t until_ms = replica->env->now_ms + order->pause_ms;
+
+    for (unsigned i = 0; i < replica->cuts.count; i++) {
+        const struct cut *cut = replica->cuts.at[i];
+
+        if (cut->kind == order->kind && cut->is_paused)
+            until_ms = MIN(until_ms, cut->until_ms);
+    }
+    return until_ms;
 }
 
 struct cut *cuts_pause(struct replica *replica, const struct cut_order *order)
 {
     struct cuts *cuts = &replica->cuts;
     struct env *env = replica->env;
+    const uint64_t until_ms = end_of_pause_ms(replica, order);
     struct cut *cut;
 
-    if (cuts_rest_ms(replica, order->kind) > 0 || !make_room(replica, order->kind))
+    if (cuts_rest_ms(replica, order->kind) > CUT_REST_OWED_MS || !make_room(replica, order->kind))
         return NULL;
     cut = cuts->at[cuts->count++] = mem_alloc(sizeof(*cut));
     *cut = (struct cut){.id = order->id,
@@ -128,7 +141,7 @@ struct cut *cuts_pause(struct replica *replica, const struct cut_order *order)
                         .vote_losses = replica->votes.losses,
                         .is_paused = true,
                         .paused_us = env->now_us,
-                        .until_ms = env->now_ms + order->pause_ms};
+                        .until_ms = until_ms};
     buffer_append(&cut->choice, order->choice.data, order->choice.size);
     cut->reports.choice = buffer_bytes(&cut->choice);
     cuts->paused_count++;

@@ -19,9 +19,10 @@ enum cut_kind { CUT_OF_ALL, CUT_OF_SOME, CUT_KINDS };
 
 enum {
     CUTS_PER_KIND = 8,
-    CUT_PAUSE_SHARE = 10, /* a pause lasts for at most a tenth of the time until the next one */
-    CUT_IDLE_MS = 60000,  /* a cut ends if nobody has asked for so long */
-    CUT_YIELDS_MS = 5000, /* or after so long, if a new cut needs its room */
+    CUT_PAUSE_SHARE = 10,   /* a loop owes a rest of nine times the length of each pause */
+    CUT_REST_OWED_MS = 150, /* and begins no pause while it owes more than this */
+    CUT_IDLE_MS = 60000,    /* a cut ends if nobody has asked for so long */
+    CUT_YIELDS_MS = 5000,   /* or after so long, if a new cut needs its room */
 };
 
 struct cut {
@@ -39,7 +40,7 @@ struct cut {
 struct cuts {
     struct cut *at[CUT_KINDS * CUTS_PER_KIND];
     unsigned count, paused_count;
-    uint64_t rested_us[CUT_KINDS]; /* no pause begins before this time */
+    uint64_t rested_us[CUT_KINDS]; /* from this time on, it owes no rest */
     struct replica_list delayed;   /* the operations that wait for the end of a pause */
     struct map batches;            /* see reports.c */
 };
@@ -55,7 +56,7 @@ struct cut_order {
 
 /* Whether this loop's records could count in a round of each of its registers. */
 bool cuts_may_take_part(const struct replica *replica);
-/* Begins a pause. Returns NULL if the loop is pausing or resting, or has too many cuts. */
+/* Begins a pause. Returns NULL if the loop must rest, or has too many cuts. */
 struct cut *cuts_pause(struct replica *replica, const struct cut_order *order);
 uint32_t cuts_rest_ms(const struct replica *replica, enum cut_kind kind);
 /* Returns NULL unless the loop has kept that cut intact. It counts as a question. */
