@@ -37,6 +37,8 @@ static const char sim_usage_of_features[] =
     "                       (transactions/transactions.h)\n"
     "  --deltas *           with --registers, deltas even for registers with few receipts\n"
     "  --comparisons *      with --registers, proposers often read as they do on full disks\n"
+    "  --cuts *             the run has registers, and clients take cuts of them\n"
+    "                       (cuts/cuts.h)\n"
     "  --register-listings *\n"
     "                       registers, and a client that lists and scans them\n"
     "                       (world/register_listings.c)\n"

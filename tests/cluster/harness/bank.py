@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Accounts whose total is 0 as long as no transaction is torn, and the method `touched`."""
+"""Accounts whose total is 0 as long as no transaction is torn."""
 import contextlib
 import random
-import struct
 import threading
 from collections.abc import Iterator
 from typing import Any
@@ -11,8 +10,6 @@ from harness.backups import Backups
 from harness.cluster import Node, Refused
 
 ACCOUNTS = [f'{number:03}' for number in range(100)]
-QUIET, BUSY, UNREACHED, LOST = range(4)
-NO_HOLD, HOLD, RELEASE = range(3)
 
 
 def transfer(bucket: str = 'bank', keys: list[str] | None = None) -> list[dict[str, Any]]:
@@ -58,13 +55,3 @@ def take_whole(backups: Backups, *arguments: str) -> dict[str, Any]:
     assert taken['one_moment'] and not taken['may_be_torn'], taken
     assert sum(saved[key] for key in ACCOUNTS) == 0, taken
     return taken
-
-
-def touched_names(answer: dict[str, Any]) -> set[tuple[str, str]]:
-    """The buckets and keys in an answer of `touched`."""
-    names, rest = set(), answer['registers']
-    while rest:
-        size, = struct.unpack_from('<I', rest)
-        name, rest = rest[4:4 + size], rest[4 + size + 8:]
-        names.add((name[1:1 + name[0]].decode(), name[1 + name[0]:].decode()))
-    return names

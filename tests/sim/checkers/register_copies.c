@@ -263,6 +263,7 @@ static void try_quorums(struct sim_cluster *cluster, unsigned key, unsigned prop
         held->chosen = stamp_of(&top->record);
         held->shown_rank = rank;
         register_checker_chosen(cluster, key, &top->view);
+        cut_checker_chosen(cluster, key, &top->record);
     }
 }
 
@@ -410,6 +411,7 @@ void register_checker_stored(struct sim_cluster *cluster, unsigned machine,
     buffer_append_u64(&held->copies[machine].unsynced, rank_of(held, &view));
     check_stamp(cluster, machine, key, &record, &view);
     register_settling_note_copy(key, machine, &view);
+    cut_checker_stored(cluster, key, &record);
     registers_notice_stored(cluster);
 }
 

@@ -10,6 +10,7 @@
 #include "tests/sim/checkers/membership.h"
 #include "tests/sim/checkers/solo_puts.h"
 #include "tests/sim/checkers/trimming.h"
+#include "tests/sim/cuts/cuts.h"
 #include "tests/sim/following/followers.h"
 #include "tests/sim/queries/queries.h"
 #include "tests/sim/regions/regions.h"
@@ -59,6 +60,7 @@ struct cluster_options {
     bool register_listings;  /* the run has registers, and a client lists and scans them */
     bool register_followers; /* the run has registers and followers, and most follow registers */
     bool transactions; /* the run has registers, whose clients also commit and take snapshots */
+    bool cuts;         /* the run has registers, and clients take cuts of them */
     bool deltas;       /* even small records of registers are sent as deltas */
     bool comparisons;  /* registers are often read as if the disks were full */
     bool levels;       /* many requests name a consistency level */
@@ -94,6 +96,7 @@ struct sim_cluster {
     struct registers registers;
     struct register_checker register_checker;
     struct sim_transactions transactions;
+    struct sim_cuts cuts;
     struct types_clients types;
     struct types_checker types_checker;
     struct waiters waiters;

@@ -62,6 +62,7 @@ void registers_start(struct sim_cluster *cluster)
         if (!cluster->registers.clients[i].busy)
             rest(cluster, &cluster->registers.clients[i]);
     register_listings_begin_after_pause(cluster);
+    sim_cuts_start(cluster);
 }
 
 void registers_stop(struct sim_cluster *cluster)
@@ -347,7 +348,7 @@ void registers_network(struct sim_cluster *cluster, const struct network_event *
 {
     struct register_client *client = cluster->registers.clients;
 
-    if (event->kind == NETWORK_CONNECTED)
+    if (event->kind == NETWORK_CONNECTED || sim_cuts_network(cluster, event))
         return;
     if (event->stream == cluster->registers.lister.stream) {
         register_listings_network(cluster, event);
@@ -399,6 +400,8 @@ void registers_event(struct sim_cluster *cluster, const struct heap_event *event
 
     if (kind == REGISTERS_FRAME) {
         registers_deliver(cluster, event);
+    } else if (kind == REGISTERS_CUTS) {
+        sim_cuts_event(cluster, event);
     } else if (kind == REGISTERS_LISTER) {
         register_listings_event(cluster, event);
     } else if (kind == REGISTERS_HELD) {

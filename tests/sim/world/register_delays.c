@@ -112,6 +112,10 @@ static unsigned kinds_of_features(enum message_kind kind)
         return kind == MESSAGE_READ ? HOLD_READS : HOLD_APPLIES;
     if (running->options.transactions && (kind == MESSAGE_FORWARD || kind == MESSAGE_FORWARDED))
         return HOLD_FORWARDS;
+    /* A pause runs out if too many of its messages are late. */
+    if ((kind == MESSAGE_CUT || kind == MESSAGE_CUT_REPLY) &&
+        prng_chance(&running->cuts.prng, 300000))
+        return HOLD_CUTS;
     return 0;
 }
 

@@ -36,10 +36,11 @@ void registers_init(struct sim_cluster *cluster)
                           cluster->options.transactions);
     registers_watch_routing(NULL);
     register_listings_init(cluster);
+    sim_cuts_init(cluster);
     prng->state = ~cluster->options.seed;
     if (!(prng_chance(prng, 333333) && !cluster->options.scripted) && !cluster->options.registers &&
         !cluster->options.register_listings && !cluster->options.queries &&
-        !cluster->options.transactions)
+        !cluster->options.transactions && !cluster->options.cuts)
         return;
     cluster->register_checker.enabled = true;
     config->register_deltas_always = cluster->options.deltas;

@@ -19,6 +19,7 @@ enum registers_event {
     REGISTERS_HELD,   /* the network lets an attempt go that it has held back */
     REGISTERS_FRAME,  /* the same for a message between nodes */
     REGISTERS_LISTER, /* the next listing begins, or a page should have been answered by now */
+    REGISTERS_CUTS,   /* the same for the requests of a client that takes cuts */
 };
 
 /* Messages between nodes that can be held back, by bit. */
@@ -32,6 +33,7 @@ enum register_hold {
     HOLD_READS = 1 << 5,
     HOLD_APPLIES = 1 << 6,
     HOLD_FORWARDS = 1 << 7, /* and their answers; only in runs with transactions */
+    HOLD_CUTS = 1 << 8,     /* and their replies */
 };
 
 struct registers_style {
