@@ -190,17 +190,19 @@ static bool ask_for(struct tallying *tallying, const struct tally *tally)
            tallying->helper->ask(tallying->helper->context, name_of(tally));
 }
 
+/* An owner may keep an expired value for a while, but a backup must not. */
 static struct patch_register outcome_of(const struct reports *reports, const struct tally *tally)
 {
     const struct former best = former_of(buffer_bytes(&tally->best));
     const struct former_state state = former_outcome(&best, &reports->homes);
+    struct patch_register decided = {.name = name_of(tally), .state.version = state.version};
 
-    return (struct patch_register){
-        .name = name_of(tally),
-        .state = {.exists = state.has_value,
-                  .value = shoal_view(state.value.data, state.value.size),
-                  .version = state.version,
-                  .expires_ms = state.has_value ? state.expires_ms : 0}};
+    if (state.has_value && (state.expires_ms == 0 || state.expires_ms > reports->info->begun_ms)) {
+        decided.state.exists = true;
+        decided.state.value = shoal_view(state.value.data, state.value.size);
+        decided.state.expires_ms = state.expires_ms;
+    }
+    return decided;
 }
 
 /* All these tallies have the same position. */
