@@ -13,7 +13,7 @@ import time
 import pytest
 
 from harness import redis_port
-from harness.backups import Backups
+from harness.backups import Backups, without_cuts
 from harness.client_rules import CLIENTS, execute
 from harness.cluster import (REQUEST_TIMEOUT_MS, SHOAL, TOOL_S, Refused, mounted, refused, wait_until,
                              wait_voting, wait_whole)
@@ -143,7 +143,7 @@ def test_only_listings_stop_at_registers_that_full_disks_leave_undecided(cluster
         assert tool(a, 'list', 'b', '--registers', *at_a).stdout == ''
 
 
-def test_a_backup_waits_long_only_for_its_first_undecided_register(cluster):
+def test_a_backup_without_a_cut_waits_long_only_for_its_first_undecided_register(cluster):
     with contextlib.ExitStack() as stack:
         nodes, disks = start_on_small_disks(cluster, stack)
         names = proposed_by(nodes[0], 'b') + proposed_by(nodes[0], 'c')
@@ -154,7 +154,8 @@ def test_a_backup_waits_long_only_for_its_first_undecided_register(cluster):
         leave_undecided(nodes, disks, names)
         done = subprocess.run(  # The harness would give it a --timeout-ms.
             [SHOAL, 'backup', cluster.directory / 'backups', '--r', 'all', '--retry-seconds', '0',
-             '--node', nodes[0].address], capture_output=True, text=True, timeout=TOOL_S, check=False)
+             '--node', without_cuts(nodes[0]).address, '--no-route'],
+            capture_output=True, text=True, timeout=TOOL_S, check=False)
         assert done.returncode == 3 and done.stderr.count('timeout_ms was 5000') == 1, done
         assert 'timeout_ms was 1000' in done.stderr, done
 

@@ -8,6 +8,7 @@ import subprocess
 import msgpack
 
 from harness.cluster import SLOW_S, environment, shoal
+from harness.proxy import Proxy
 
 PRINT_KEYS = (os.environ.get('PRINT_KEYS')
               or os.path.join(os.environ.get('BUILD', ''), 'tests/cluster/print_keys'))
@@ -37,6 +38,13 @@ def call_all(node, requests):
         for at in range(0, len(requests), 200):
             for answer in client.pipeline(requests[at:at + 200]):
                 assert isinstance(answer, dict), answer
+
+
+def without_cuts(node):
+    """A backup through this proxy gets the registers whose owners differ. Give it --no-route."""
+    proxy = Proxy(node)
+    proxy.faults['cut'] = ['unknown_method', 'as in 0.15', {}]
+    return proxy
 
 
 class Backups:

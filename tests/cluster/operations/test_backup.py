@@ -8,8 +8,7 @@ import time
 
 import pytest
 
-from harness.admin import metrics, start_with_admin
-from harness.backups import ALL, Backups, call_all, exported
+from harness.backups import ALL, Backups, call_all, exported, without_cuts
 from harness.changes import repeating
 from harness.cluster import Refused, refused, shoal, wait_until, wait_voting, wait_whole
 from harness.damage import fill_for_damage, harm_value
@@ -96,7 +95,7 @@ def test_what_time_or_a_setting_shows_later_is_saved(cluster):
     assert (b'b', b'ends', False) not in backups.keys(1)
 
 
-def test_registers_that_are_written_meanwhile_have_a_true_value(cluster):
+def test_registers_that_are_written_meanwhile_have_a_true_value_without_a_cut(cluster):
     def add():
         with a.connect() as client:
             for key, answer in zip(keys, client.pipeline([('register_add', 'b', key, 1) for key in keys])):
@@ -106,11 +105,10 @@ def test_registers_that_are_written_meanwhile_have_a_true_value(cluster):
     def has_needed_a_get():
         before, taken = dict(latest), backups.take()
         saved.append((before, backups.keys(taken['number'])))
-        gets = 'shoal_requests_total{method="register_get",code="ok"}'
-        return any(metrics(node).get(gets) for node in nodes)
+        return taken['register_gets'] > 0
 
-    nodes = a, b, _ = start_with_admin(cluster, partitions=16)
-    backups, keys = Backups(cluster, b), [b'k%d' % i for i in range(50)]
+    a, b, _ = cluster.start(partitions=16)
+    backups, keys = Backups(cluster, without_cuts(b), '--no-route'), [b'k%d' % i for i in range(50)]
     sums, latest, saved = {}, {}, []
     add()
     with repeating(add, pace_s=0):
@@ -132,7 +130,7 @@ def test_registers_without_a_value_are_saved_only_if_they_were_written(cluster, 
     nodes = a, b, c = cluster.add_group('abc', partitions=16)
     disk = Faults(c)
     wait_voting([node.start() for node in nodes])
-    if owners_differ:  # The backup must then settle each register with a get.
+    if owners_differ:  # The backup must then settle each register, by name or with a get.
         disk.no_space = errno.ENOSPC
         call_all(a, [('put', 'other', f'k{i}', 'v') for i in range(200)])  # some for each of c's loops
         wait_until('c notices', lambda: 'disk-space-low' in c.log())
@@ -152,6 +150,8 @@ def test_registers_without_a_value_are_saved_only_if_they_were_written(cluster, 
     backups = Backups(cluster, b)
     written = {b'empty', b'expired', b'deleted', b'deleted and refused', b'only deleted'}
     assert backups.take('b', '--r', 'all')['keys'] == len(written)
+    with_gets = Backups(cluster, without_cuts(b), '--no-route', name='with gets')
+    assert with_gets.take('b', '--r', 'all')['keys'] == len(written)
     assert {key for _, key, _ in backups.keys(1)} == written
     assert backups.keys(1) == exported(b, 'b')
     assert backups.numbers('--verify') == [1]
@@ -245,7 +245,10 @@ def test_a_register_that_full_disks_cannot_settle_is_named_and_the_rest_is_saved
     with pytest.raises(Refused):  # only one owner can store it
         a.call('register_put', 'b', 'lock', 'bob', {'timeout_ms': 500})
     fill(a)
-    backups = Backups(cluster, a, '--timeout-ms', '1000')
+    with_cut = Backups(cluster, a, name='with a cut')
+    assert with_cut.take('b', '--r', 'all')['one_moment']
+    assert with_cut.keys(1)[b'b', b'lock', True][3][0][0] in (b'ann', b'bob')
+    backups = Backups(cluster, without_cuts(a), '--no-route', '--timeout-ms', '1000')
     done = backups.run('backup', 'b', '--retry-seconds', '1', '--r', 'all')
     assert done.returncode == 3 and done.stderr.count('not saved: the register') == 1, done
     assert len(backups.keys(1)) == 21 and backups.keys(1)[b'b', b'lock', False] == [0, 0, True, [], []]
