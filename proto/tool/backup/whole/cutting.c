@@ -14,6 +14,7 @@ enum {
     ASK_EVERY_US = 5 * SECOND_US, /* without a cut; else the nodes take this for an older tool */
     FINISH_PAUSE_US = 10 * 1000,
     BEGIN_JITTER_US = 50 * 1000,
+    BACKLOG_BYTES = 32 << 10, /* a smaller answer has only the latest writes */
     REST_MS_MAX = 10 * 1000,
     /* Under load a step may fail by chance, so it is repeated even with --retry-seconds 0. */
     PATIENT_SECONDS_MIN = 2,
@@ -21,7 +22,9 @@ enum {
 };
 
 static const char too_few_owners[] = "too few owners of registers have answered";
-static const char moved[] = "too many nodes have restarted, or partitions have moved";
+static const char moved[] = "partitions have moved";
+static const char lost[] =
+    "too many nodes have restarted, partitions have moved, or writes have outrun the tool";
 
 static_assert((int)BACKUP_BUCKETS_MAX == (int)CUT_BUCKETS_MAX, "a request has all buckets");
 
@@ -72,6 +75,7 @@ static bool take_answer(struct run *run, enum cut_step step, const struct shoal_
         return dir_fail(run->dir, "%s sent a malformed answer", reply->node);
     cut->state = answer.state;
     cut->more = answer.more;
+    cut->fetched_bytes = answer.formers.size;
     cut->rest_ms = MIN(answer.rest_ms, (uint64_t)REST_MS_MAX);
     cut->used |= answer.used;
     cut->has_regions |= answer.regions > 1;
@@ -82,7 +86,7 @@ static bool take_answer(struct run *run, enum cut_step step, const struct shoal_
     } else if (step == CUT_BEGIN) {
         take_beginning(run, &answer);
     } else if (answer.state == CUT_LOST) {
-        cutting_lose(run, moved);
+        cutting_lose(run, lost);
     }
     if (cut->stage != CUTTING_KEPT)
         return true;
@@ -111,8 +115,10 @@ static bool ask(struct run *run, enum cut_step step, bool insists)
     /* The pass waits meanwhile, so distant or silent nodes are asked less often. */
     if (cut->stage != CUTTING_KEPT)
         cut->due_us = now_us + ASK_EVERY_US;
+    else if (cut->more)
+        cut->due_us = now_us + MIN(took_us, (uint64_t)FETCH_EVERY_US);
     else
-        cut->due_us = now_us + (cut->more ? took_us : MAX(4 * took_us, (uint64_t)FETCH_EVERY_US));
+        cut->due_us = now_us + MIN(MAX(4 * took_us, (uint64_t)FETCH_EVERY_US), (uint64_t)SECOND_US);
     return !insists || cut->is_old_node || run_check_reply(run, r, &reply);
 }
 
@@ -236,7 +242,7 @@ bool cutting_plan(struct run *run, bool may_cut)
         cut->stage = CUTTING_PLANNED;
         cut->doubt = NULL;
     } else if (!cut->doubt) {
-        cut->doubt = moved;
+        cut->doubt = lost;
     }
     return true;
 }
@@ -272,6 +278,20 @@ bool cutting_begin(struct run *run)
 
 /* --- during the pass --- */
 
+/* A loop gives up the cut if its reports wait for too long, so a backlog comes before the pass. */
+static bool catch_up(struct run *run)
+{
+    const uint64_t until_us = shoal_now_us() + SECOND_US;
+    const struct cutting *cut = &run->cut;
+
+    do {
+        if (!ask(run, CUT_FETCH, false))
+            return false;
+    } while (cut->stage == CUTTING_KEPT && cut->more && cut->fetched_bytes >= BACKLOG_BYTES &&
+             shoal_now_us() < until_us);
+    return true;
+}
+
 bool cutting_keep_up(struct run *run)
 {
     const struct cutting *cut = &run->cut;
@@ -279,7 +299,7 @@ bool cutting_keep_up(struct run *run)
     if (shoal_now_us() < cut->due_us)
         return true;
     if (cut->stage == CUTTING_KEPT)
-        return ask(run, CUT_FETCH, false);
+        return catch_up(run);
     return cut->stage == CUTTING_DONE || ask(run, CUT_ASK, false);
 }
 

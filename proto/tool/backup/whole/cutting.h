@@ -40,7 +40,7 @@ struct cutting {
     /* from the last request */
     enum cut_state state;
     bool more, was_limited, is_old_node;
-    uint64_t rest_ms, due_us;
+    uint64_t fetched_bytes, rest_ms, due_us;
 
     uint64_t layout;
     struct buffer cursor, names;
