@@ -3,6 +3,7 @@
  * Makes proposers compete and owners lag. Nodes disagree on the first owner only while links fail,
  * and a link delays all its messages alike, so the ordinary faults rarely cause the races of
  * rounds. Here a node can take a live owner for down, and single messages can be late. */
+#include "node/cutting/payloads.h"
 #include "node/requests/registers/private.h"
 #include "proto/base/memory.h"
 #include "proto/model/register_delta.h"
@@ -112,11 +113,19 @@ static unsigned kinds_of_features(enum message_kind kind)
         return kind == MESSAGE_READ ? HOLD_READS : HOLD_APPLIES;
     if (running->options.transactions && (kind == MESSAGE_FORWARD || kind == MESSAGE_FORWARDED))
         return HOLD_FORWARDS;
-    /* A pause runs out if too many of its messages are late. */
-    if ((kind == MESSAGE_CUT || kind == MESSAGE_CUT_REPLY) &&
-        prng_chance(&running->cuts.prng, 300000))
-        return HOLD_CUTS;
     return 0;
+}
+
+/* Loops often cut at different times. Other messages are seldom late, or most pauses would run
+ * out. */
+static bool cut_is_late(const struct message *message)
+{
+    struct cut_question question;
+    const bool cuts = message->kind == MESSAGE_CUT &&
+                      cut_question_decode(message->payload, &question) &&
+                      question.order == ORDER_CUT;
+
+    return prng_chance(&running->cuts.prng, cuts ? 300000 : 30000);
 }
 
 /* enum register_hold */
@@ -136,6 +145,8 @@ static unsigned kinds_of(struct bytes content)
         return HOLD_REPLIES;
     if (message.kind == MESSAGE_PURGE && message.payload.data[0] == PURGE_COMMIT)
         return HOLD_COMMITS;
+    if (message.kind == MESSAGE_CUT || message.kind == MESSAGE_CUT_REPLY)
+        return cut_is_late(&message) ? HOLD_CUTS : 0;
     return message.kind == MESSAGE_EXCHANGED ? HOLD_REPAIR : kinds_of_features(message.kind);
 }
 
@@ -198,12 +209,14 @@ bool registers_delay(struct sim_cluster *cluster, unsigned from, unsigned to, ne
         strand(cluster, from);
     if (kinds == HOLD_APPLIES && queries_want_lag(cluster, to, content))
         let_lag(cluster, to);
-    if (!is_held(cluster, from, to, kinds) && !prng_chance(&registers->prng, late_per_million))
+    if (kinds != HOLD_CUTS && !is_held(cluster, from, to, kinds) &&
+        !prng_chance(&registers->prng, late_per_million))
         return false;
     frame = mem_alloc(sizeof(*frame) + content.size);
     *frame = (struct late_frame){stream, from, to, kinds, content.size};
     memcpy(frame->bytes, content.data, content.size);
-    plan(cluster, frame, prng_below(&registers->prng, LATE_US_MAX));
+    plan(cluster, frame,
+         prng_below(&registers->prng, kinds == HOLD_CUTS ? LAG_US_MAX : LATE_US_MAX));
     return true;
 }
 
