@@ -137,7 +137,7 @@ def test_large_former_states_wait_on_the_disk(cluster):
     proxy, backups = through_proxy(cluster, a)
     proxy.edit = note_files
     assert backups.take('--timeout-ms', '60000')['one_moment'] and registers(backups.keys(1)) == before
-    assert max(waiting) > 48 * (256 << 10) and not list(backups.path.glob('unfinished/*'))
+    assert 24 < max(waiting) / (256 << 10) < 72 and not list(backups.path.glob('unfinished/*'))
 
 
 def test_the_owners_are_asked_for_a_register_that_the_pass_finds_unsettled(cluster):

@@ -80,7 +80,7 @@ static bool see_record(void *context, uint64_t position, struct bytes record)
     }
     seen->run_lowest = seen->run_bytes == 0 ? position : MIN(seen->run_lowest, position);
     seen->run_highest = MAX(seen->run_highest, position);
-    seen->run_bytes += record.size;
+    seen->run_bytes += record.size + PILE_RECORD_BYTES;
     seen->count++;
     return true;
 }
@@ -330,6 +330,31 @@ static void test_a_late_report_opens_no_register(void **state)
     end_scene(&scene, false, "of the pass", 99);
 }
 
+/* The first owner had missed the large value, and has forgotten its first report. */
+static void test_a_large_state_is_spilled_once_and_counts_for_each_owner(void **state)
+{
+    char large[2000] = "";
+    struct scene scene;
+
+    memset(large, 'x', sizeof(large) - 1);
+    for (uint64_t reports = 1; reports <= 3; reports++) {
+        begin_scene(*state, false, &scene);
+        if (reports > 1)
+            report(&scene, 1, "missed", 3);
+        report(&scene, 1, large, 4);
+        if (reports > 2)
+            report(&scene, 1, large + 1, 5);
+        report(&scene, 2, large, 4);
+        assert_true(scene.reports.open[position_of_ann() >> (64 - PART_BITS)].size <
+                    (2 + (reports > 2)) * sizeof(large));
+        reports_close(&scene.reports);
+        apply(&scene, reports_patch_open);
+        apply(&scene, reports_patch_asked);
+        assert_int_equal(scene.reports.lacks_answer, reports > 2);
+        end_scene(&scene, false, reports > 2 ? "of the pass" : large, reports > 2 ? 99 : 4);
+    }
+}
+
 static void test_a_pending_change_counts_if_its_home_has_the_decision(void **state)
 {
     enum { IS_PENDING = 1, IS_HOME = 2, HOME = 7, TOKEN = 8 };
@@ -368,6 +393,7 @@ int main(void)
         TEST(test_a_register_with_too_few_reports_is_asked_for),
         TEST(test_an_unsettled_register_needs_an_answer),
         TEST(test_a_late_report_opens_no_register),
+        TEST(test_a_large_state_is_spilled_once_and_counts_for_each_owner),
         TEST(test_a_pending_change_counts_if_its_home_has_the_decision),
     };
 

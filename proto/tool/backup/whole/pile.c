@@ -31,6 +31,7 @@ bool pile_add(struct backup_dir *dir, struct pile *pile, uint64_t position, stru
     bytes_store64(head + 8, record.size);
     pile->lowest = pile->size == 0 ? position : MIN(pile->lowest, position);
     pile->highest = MAX(pile->highest, position);
+    pile->count++;
     pile->size += HEAD_SIZE + record.size;
     if (pile->size <= IN_MEMORY_MAX) {
         buffer_append(&pile->stream.frame, head, HEAD_SIZE);
@@ -109,7 +110,8 @@ bool pile_visit(struct backup_dir *dir, struct pile *pile, const struct pile_vis
 
     if (pile->size == 0)
         return true;
-    if (pile->size <= PILE_RUN_BYTES || pile->lowest == pile->highest)
+    if (pile->size + pile->count * PILE_RECORD_BYTES <= PILE_RUN_BYTES ||
+        pile->lowest == pile->highest)
         return take_all(dir, pile, visitor) && visitor->end_run(visitor->context);
     dealing.piles = piles = mem_alloc(DEAL_PILES * sizeof(*piles));
     dealing.shift =

@@ -7,10 +7,11 @@
 
 #include "proto/tool/backup/files/dir.h"
 
-enum { PILE_RUN_BYTES = 1 << 20 };
+/* In a run, each record counts as larger by what a visitor may need for it. */
+enum { PILE_RUN_BYTES = 8 << 20, PILE_RECORD_BYTES = 640 };
 
 struct pile { /* all zeroes: empty */
-    uint64_t size, lowest, highest;
+    uint64_t count, size, lowest, highest;
     struct stream stream; /* while it has no file, all records are in its `frame` */
 };
 

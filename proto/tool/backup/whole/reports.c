@@ -3,6 +3,7 @@
  * The records in the piles begin with their kind:
  *
  *     FORMER   a former state
+ *     COPY     struct copy | name; an earlier record has the same large state
  *     NAME     a register's name
  *     ASKED    struct former_choice | u32 size, name | the best former state, if there is one */
 #include "proto/tool/backup/whole/reports.h"
@@ -11,7 +12,15 @@
 
 #include <stdlib.h>
 
-enum record_kind { RECORD_FORMER, RECORD_NAME, RECORD_ASKED };
+enum record_kind { RECORD_FORMER, RECORD_COPY, RECORD_NAME, RECORD_ASKED };
+
+enum { LARGE_BYTES = 1024, SPILLED_MAX = 1 << 16 };
+
+/* What former_choice_add needs of a former state. */
+struct copy {
+    uint64_t member, step, is_home, id;
+    struct ballot ballot;
+};
 
 /* --- collecting --- */
 
@@ -34,6 +43,37 @@ static bool add(struct reports *reports, struct bytes name, const struct buffer 
                     buffer_bytes(record));
 }
 
+/* All owners usually report the same state, and soon after each other. */
+static bool was_spilled(struct reports *reports, const struct former *former)
+{
+    const uint64_t words[] = {digest64(former->name), former->ballot.epoch, former->ballot.round,
+                              former->ballot.run, former->step};
+    const uint64_t key = digest64(bytes_of(words, sizeof(words)));
+
+    if (map_get_number(&reports->spilled, key))
+        return true;
+    if (reports->spilled.count == SPILLED_MAX)
+        map_fini(&reports->spilled);
+    map_set_number(&reports->spilled, key, 1);
+    return false;
+}
+
+static void append_former(struct reports *reports, const struct former *former,
+                          struct buffer *record)
+{
+    const struct copy copy = {former->member, former->step, former->is_home, former->id,
+                              former->ballot};
+
+    if (former->encoded.size >= LARGE_BYTES && was_spilled(reports, former)) {
+        buffer_append_u8(record, RECORD_COPY);
+        buffer_append(record, &copy, sizeof(copy));
+        buffer_append(record, former->name.data, former->name.size);
+    } else {
+        buffer_append_u8(record, RECORD_FORMER);
+        buffer_append(record, former->encoded.data, former->encoded.size);
+    }
+}
+
 bool reports_add(struct reports *reports, struct bytes formers)
 {
     CLEANUP(buffer_fini) struct buffer record = {0};
@@ -41,10 +81,11 @@ bool reports_add(struct reports *reports, struct bytes formers)
 
     for (struct former former; former_next(&reader, &former);) {
         former_homes_take(&reports->homes, &former);
+        if (former.name.size == 0)
+            continue;
         buffer_clear(&record);
-        buffer_append_u8(&record, RECORD_FORMER);
-        buffer_append(&record, former.encoded.data, former.encoded.size);
-        if (former.name.size > 0 && !add(reports, former.name, &record))
+        append_former(reports, &former, &record);
+        if (!add(reports, former.name, &record))
             return false;
     }
     assert(!reader.failed);
@@ -64,6 +105,7 @@ bool reports_add_name(struct reports *reports, struct bytes name)
 void reports_close(struct reports *reports)
 {
     former_homes_close(&reports->homes);
+    map_fini(&reports->spilled);
 }
 
 void reports_fini(struct reports *reports)
@@ -74,6 +116,7 @@ void reports_fini(struct reports *reports)
         pile_clear(reports->dir, &reports->asked[i]);
     }
     former_homes_fini(&reports->homes);
+    map_fini(&reports->spilled);
     *reports = (struct reports){0};
 }
 
@@ -83,7 +126,8 @@ struct tally {
     struct tally *next; /* another register at the same position */
     uint64_t position;
     struct former_choice choice;
-    struct buffer best; /* an encoded former state */
+    struct buffer best;  /* an encoded former state */
+    struct buffer spare; /* the last large one that was not chosen, for a copy that may be */
     size_t name_size;
     uint8_t name[];
 };
@@ -134,11 +178,37 @@ static void take_former(struct tallying *tallying, uint64_t position, struct byt
 {
     const struct former former = former_of(encoded);
     struct tally *tally = find_tally(tallying, position, former.name, !tallying->was_asked);
+    const bool is_best =
+        tally && former_choice_add(&tally->choice, &tallying->reports->homes, &former);
 
-    if (tally && former_choice_add(&tally->choice, &tallying->reports->homes, &former)) {
-        buffer_clear(&tally->best);
-        buffer_append(&tally->best, encoded.data, encoded.size);
+    if (is_best || (tally && encoded.size >= LARGE_BYTES)) {
+        struct buffer *kept = is_best ? &tally->best : &tally->spare;
+
+        buffer_clear(kept);
+        buffer_append(kept, encoded.data, encoded.size);
     }
+}
+
+/* A copy is the best only if its original has not counted, being an owner's second report. */
+static void take_copy(struct tallying *tallying, uint64_t position, struct reader record)
+{
+    const struct bytes head = reader_bytes(&record, sizeof(struct copy));
+    struct tally *tally = find_tally(tallying, position, record.rest, !tallying->was_asked);
+    struct former former, original;
+    struct copy copy;
+
+    memcpy(&copy, head.data, sizeof(copy));
+    former = (struct former){.member = copy.member,
+                             .ballot = copy.ballot,
+                             .step = copy.step,
+                             .is_home = copy.is_home != 0,
+                             .id = copy.id};
+    if (!tally || !former_choice_add(&tally->choice, &tallying->reports->homes, &former))
+        return;
+    buffer_fini(&tally->best);
+    if (former_next(&(struct reader){.rest = buffer_bytes(&tally->spare)}, &original) &&
+        original.step == copy.step && ballot_compare(original.ballot, copy.ballot) == 0)
+        buffer_append(&tally->best, tally->spare.data, tally->spare.size);
 }
 
 static void take_asked(struct tallying *tallying, uint64_t position, struct reader record)
@@ -166,6 +236,8 @@ static bool take(void *context, uint64_t position, struct bytes bytes)
 
     if (kind == RECORD_FORMER)
         take_former(context, position, record.rest);
+    else if (kind == RECORD_COPY)
+        take_copy(context, position, record);
     else if (kind == RECORD_ASKED)
         take_asked(context, position, record);
     else
@@ -215,7 +287,7 @@ static bool decide(struct tallying *tallying, struct tally *const *tallies, size
     for (size_t i = 0; i < count; i++) {
         const struct former_choice *choice = &tallies[i]->choice;
 
-        if (choice->has_best && (tallying->was_asked || choice->count >= reports->enough))
+        if (tallies[i]->best.size > 0 && (tallying->was_asked || choice->count >= reports->enough))
             decided[decided_count++] = outcome_of(reports, tallies[i]);
         else if (tallying->was_asked)
             reports->lacks_answer = true;
@@ -239,6 +311,7 @@ static void forget_run(struct tallying *tallying)
 
     for (size_t i = 0; i < tallying->all.size / sizeof(struct tally *); i++) {
         buffer_fini(&tallies[i]->best);
+        buffer_fini(&tallies[i]->spare);
         mem_free(tallies[i]);
     }
     buffer_fini(&tallying->all);

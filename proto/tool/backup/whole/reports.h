@@ -18,7 +18,8 @@ struct reports {
     struct pile open[PARTS];  /* what was added before reports_close */
     struct pile late[PARTS];  /* and afterwards; this counts only for a register in `asked` */
     struct pile asked[PARTS]; /* the open registers that had too few reports */
-    bool lacks_answer;        /* an asked register still has no report */
+    struct map spilled;       /* the digests of the last large states in the piles */
+    bool lacks_answer;        /* the state of an open register has not been found */
 };
 
 /* If one of these returns false, so does the function that has called it. */
