@@ -442,7 +442,10 @@ static bool step(struct run *run, struct worker *workers, int wait_ms)
     if (r || interrupted())
         return dir_fail(run->dir, "%s", r ? shoal_outcome_text(r) : "interrupted");
     show_progress(run, workers);
-    return (!replied || take_reply(run, &workers[reply.tag], &reply)) && cutting_keep_up(run);
+    if (replied && !(reply.method == SHOAL_CUT ? cutting_take_reply(run, &reply)
+                                               : take_reply(run, &workers[reply.tag], &reply)))
+        return false;
+    return cutting_keep_up(run);
 }
 
 bool run_ask(struct run *run)

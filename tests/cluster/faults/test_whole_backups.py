@@ -39,7 +39,7 @@ def steps(proxy):
 
 
 def answers(proxy, result, step):
-    """The tool has at most one request of the method `cut` under way."""
+    """Apart from END, the tool has at most one request of the method `cut` under way."""
     return 'formers' in result and steps(proxy)[-1] == step
 
 

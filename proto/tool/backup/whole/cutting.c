@@ -12,8 +12,10 @@ enum {
     SECOND_US = 1000 * 1000,
     FETCH_EVERY_US = 200 * 1000,
     ASK_EVERY_US = 5 * SECOND_US, /* without a cut; else the nodes take this for an older tool */
-    FINISH_PAUSE_US = 10 * 1000,
+    SHORT_WAIT_US = 10 * 1000,
     BEGIN_JITTER_US = 50 * 1000,
+    LOOK_EVERY_US = 1000, /* for the answer to a fetch, while the tool sorts */
+    WAIT_MS = 100,
     BACKLOG_BYTES = 32 << 10, /* a smaller answer has only the latest writes */
     REST_MS_MAX = 10 * 1000,
     /* Under load a step may fail by chance, so it is repeated even with --retry-seconds 0. */
@@ -30,23 +32,31 @@ static_assert((int)BACKUP_BUCKETS_MAX == (int)CUT_BUCKETS_MAX, "a request has al
 
 /* --- requests --- */
 
-static int call(struct run *run, enum cut_step step, bool insists, struct shoal_reply *ret_reply)
+/* The request points into `packed`. */
+static struct shoal_request request_for(const struct run *run, enum cut_step step,
+                                        struct buffer *packed)
 {
     const struct backup_scope *scope = &run->manifest.info.scope;
     const struct shoal_options *given = &run->tool->arguments.options;
     struct cut_parameter parameter = {.step = step, .cursor = buffer_bytes(&run->cut.cursor)};
-    struct shoal_request request = {
-        .method = SHOAL_CUT,
-        .options = {.set = given->set & SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = given->timeout_ms}};
-    CLEANUP(buffer_fini) struct buffer packed = {0};
     struct bytes buckets[BACKUP_BUCKETS_MAX];
 
     for (unsigned i = 0; i < scope->bucket_count; i++)
         buckets[i] = backup_name_bytes(&scope->buckets[i]);
     if (step == CUT_FINISH)
         parameter.names = buffer_bytes(&run->cut.names);
-    cut_request_pack(buckets, scope->bucket_count, &parameter, &packed);
-    request.value = shoal_view(packed.data, packed.size);
+    cut_request_pack(buckets, scope->bucket_count, &parameter, packed);
+    return (struct shoal_request){
+        .method = SHOAL_CUT,
+        .value = shoal_view(packed->data, packed->size),
+        .options = {.set = given->set & SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = given->timeout_ms}};
+}
+
+static int call(struct run *run, enum cut_step step, bool insists, struct shoal_reply *ret_reply)
+{
+    CLEANUP(buffer_fini) struct buffer packed = {0};
+    const struct shoal_request request = request_for(run, step, &packed);
+
     return insists ? retry_call(&run->patience, run->tool, &request, ret_reply)
                    : shoal_call(run->tool->shoal, &request, ret_reply);
 }
@@ -75,7 +85,7 @@ static bool take_answer(struct run *run, enum cut_step step, const struct shoal_
         return dir_fail(run->dir, "%s sent a malformed answer", reply->node);
     cut->state = answer.state;
     cut->more = answer.more;
-    cut->fetched_bytes = answer.formers.size;
+    cut->has_backlog = answer.more && answer.formers.size >= BACKLOG_BYTES;
     cut->rest_ms = MIN(answer.rest_ms, (uint64_t)REST_MS_MAX);
     cut->used |= answer.used;
     cut->has_regions |= answer.regions > 1;
@@ -95,31 +105,65 @@ static bool take_answer(struct run *run, enum cut_step step, const struct shoal_
     return reports_add(&cut->reports, answer.formers);
 }
 
-/* A request that fails counts as CUT_UNREACHED, and misses nothing. With `insists`, it is repeated
- * until a node answers, or else fails the run. */
+/* A request that fails counts as CUT_UNREACHED, and misses nothing. */
+static bool take_reply(struct run *run, enum cut_step step, const struct shoal_reply *reply)
+{
+    struct cutting *cut = &run->cut;
+
+    cut->state = CUT_UNREACHED;
+    cut->more = cut->has_backlog = false;
+    cut->rest_ms = 0;
+    cut->was_limited = reply->failed && reply_has_reason(reply, REASON_RATE_LIMIT);
+    cut->is_old_node = reply->failed && strcmp(reply->code, "unknown_method") == 0;
+    if (!reply->failed && !take_answer(run, step, reply))
+        return false;
+    cut->due_us = shoal_now_us();
+    if (cut->stage != CUTTING_KEPT)
+        cut->due_us += ASK_EVERY_US;
+    else if (!cut->has_backlog)
+        cut->due_us += cut->more ? SHORT_WAIT_US : FETCH_EVERY_US;
+    return true;
+}
+
+bool cutting_take_reply(struct run *run, const struct shoal_reply *reply)
+{
+    const bool is_awaited = run->cut.is_fetching && reply->id == run->cut.fetch_id;
+
+    run->cut.is_fetching &= !is_awaited;
+    return !is_awaited || take_reply(run, CUT_FETCH, reply);
+}
+
+/* Outside the pass, no other request is under way. */
+static bool look_for_reply(struct run *run, int wait_ms)
+{
+    CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
+    int r;
+
+    if (shoal_next(run->tool->shoal, &reply))
+        return cutting_take_reply(run, &reply);
+    r = shoal_step(run->tool->shoal, wait_ms);
+    return r == 0 || dir_fail(run->dir, "%s", shoal_outcome_text(r));
+}
+
+/* The next request needs its cursor. */
+static bool await_fetch(struct run *run)
+{
+    while (run->cut.is_fetching)
+        if (!look_for_reply(run, WAIT_MS))
+            return false;
+    return true;
+}
+
+/* With `insists`, it repeats the request until a node answers, or else fails the run. */
 static bool ask(struct run *run, enum cut_step step, bool insists)
 {
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
-    struct cutting *cut = &run->cut;
-    const uint64_t begun_us = shoal_now_us();
     const int r = call(run, step, insists, &reply);
-    const uint64_t now_us = shoal_now_us(), took_us = now_us - begun_us;
 
-    cut->state = CUT_UNREACHED;
-    cut->more = false;
-    cut->rest_ms = 0;
-    cut->was_limited = r == 0 && reply.failed && reply_has_reason(&reply, REASON_RATE_LIMIT);
-    cut->is_old_node = r == 0 && reply.failed && strcmp(reply.code, "unknown_method") == 0;
-    if (r == 0 && !reply.failed && !take_answer(run, step, &reply))
-        return false;
-    /* The pass waits meanwhile, so distant or silent nodes are asked less often. */
-    if (cut->stage != CUTTING_KEPT)
-        cut->due_us = now_us + ASK_EVERY_US;
-    else if (cut->more)
-        cut->due_us = now_us + MIN(took_us, (uint64_t)FETCH_EVERY_US);
-    else
-        cut->due_us = now_us + MIN(MAX(4 * took_us, (uint64_t)FETCH_EVERY_US), (uint64_t)SECOND_US);
-    return !insists || cut->is_old_node || run_check_reply(run, r, &reply);
+    if (r)
+        return run_check_reply(run, r, &reply);
+    return take_reply(run, step, &reply) &&
+           (!insists || run->cut.is_old_node || run_check_reply(run, 0, &reply));
 }
 
 /* Learns whether the cluster has transactions, and the buckets have registers. */
@@ -278,29 +322,22 @@ bool cutting_begin(struct run *run)
 
 /* --- during the pass --- */
 
-/* A loop gives up the cut if its reports wait for too long, so a backlog comes before the pass. */
-static bool catch_up(struct run *run)
-{
-    const uint64_t until_us = shoal_now_us() + SECOND_US;
-    const struct cutting *cut = &run->cut;
-
-    do {
-        if (!ask(run, CUT_FETCH, false))
-            return false;
-    } while (cut->stage == CUTTING_KEPT && cut->more && cut->fetched_bytes >= BACKLOG_BYTES &&
-             shoal_now_us() < until_us);
-    return true;
-}
-
+/* The pass goes on during a fetch. */
 bool cutting_keep_up(struct run *run)
 {
-    const struct cutting *cut = &run->cut;
+    CLEANUP(buffer_fini) struct buffer packed = {0};
+    struct cutting *cut = &run->cut;
+    struct shoal_request request;
+    int r;
 
-    if (shoal_now_us() < cut->due_us)
+    if (cut->is_fetching || cut->stage == CUTTING_DONE || shoal_now_us() < cut->due_us)
         return true;
-    if (cut->stage == CUTTING_KEPT)
-        return catch_up(run);
-    return cut->stage == CUTTING_DONE || ask(run, CUT_ASK, false);
+    if (cut->stage != CUTTING_KEPT)
+        return ask(run, CUT_ASK, false);
+    request = request_for(run, CUT_FETCH, &packed);
+    r = shoal_submit(run->tool->shoal, &request, &cut->fetch_id);
+    cut->is_fetching = r == 0;
+    return r == 0 || dir_fail(run->dir, "%s", shoal_outcome_text(r));
 }
 
 /* Reads may reach a partition's new owners before the loops of the cut hear of the move. */
@@ -337,6 +374,8 @@ static bool fetch_all(struct run *run)
 {
     struct cutting *cut = &run->cut;
 
+    if (!await_fetch(run))
+        return false;
     for (uint64_t moved_us = shoal_now_us(); cut->stage == CUTTING_KEPT;) {
         if (interrupted())
             return dir_fail(run->dir, "interrupted");
@@ -349,7 +388,7 @@ static bool fetch_all(struct run *run)
         else if (shoal_now_us() >= moved_us + patience_us(run))
             cutting_lose(run, cause_of_failure(cut));
         else
-            wait_readable(-1, cut->state == CUT_KEPT ? FINISH_PAUSE_US : RETRY_PAUSE_US);
+            wait_readable(-1, cut->state == CUT_KEPT ? SHORT_WAIT_US : RETRY_PAUSE_US);
     }
     buffer_clear(&cut->names);
     cut->name_count = 0;
@@ -370,8 +409,14 @@ static bool ask_by_name(void *context, struct bytes name)
 static bool keep_up(void *context)
 {
     struct run *run = context;
+    const uint64_t now_us = shoal_now_us();
 
-    return interrupted() ? dir_fail(run->dir, "interrupted") : cutting_keep_up(run);
+    if (interrupted())
+        return dir_fail(run->dir, "interrupted");
+    if (now_us < run->cut.looked_us + LOOK_EVERY_US)
+        return true;
+    run->cut.looked_us = now_us;
+    return cutting_keep_up(run) && (!run->cut.is_fetching || look_for_reply(run, 0));
 }
 
 static bool patch_part(struct run *run, unsigned number, typeof(reports_patch_open) *fill)
@@ -416,7 +461,7 @@ static bool patch_parts(struct run *run)
     for (unsigned i = 0; i < PARTS; i++)
         if (!patch_part(run, i, reports_patch_open))
             return false;
-    if (cut->name_count > 0 && !fetch_all(run))
+    if (!await_fetch(run) || (cut->name_count > 0 && !fetch_all(run)))
         return false;
     if (cut->stage == CUTTING_LOST && has_asked(&cut->reports))
         return true;

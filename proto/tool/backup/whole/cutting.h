@@ -39,8 +39,11 @@ struct cutting {
 
     /* from the last request */
     enum cut_state state;
-    bool more, was_limited, is_old_node;
-    uint64_t fetched_bytes, rest_ms, due_us;
+    bool more, has_backlog, was_limited, is_old_node;
+    uint64_t rest_ms, due_us;
+
+    bool is_fetching; /* a request is under way beside the pass */
+    uint64_t fetch_id, looked_us;
 
     uint64_t layout;
     struct buffer cursor, names;
@@ -57,6 +60,8 @@ MUST_CHECK bool cutting_plan(struct run *run, bool may_cut);
 MUST_CHECK bool cutting_begin(struct run *run);
 /* Call it often. It asks the nodes if that is due. */
 MUST_CHECK bool cutting_keep_up(struct run *run);
+/* The pass must hand over each reply of the method `cut` that it finds. */
+MUST_CHECK bool cutting_take_reply(struct run *run, const struct shoal_reply *reply);
 /* Whether a cut makes the pass read more regions than the command line asks for. */
 bool cutting_widens(const struct run *run);
 /* Changes the options of the pass so that it finds all writes that have ended before the cut.
