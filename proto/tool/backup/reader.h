@@ -67,7 +67,6 @@ struct backup_info {
     unsigned grouped_count;
     /* The covered buckets that have groups, sorted. */
     struct grouped_bucket grouped[GROUPED_BUCKETS_MAX];
-    uint32_t flags; /* Bits that this release does not know are kept, and ignored. */
     unsigned index_count;
     struct declared_index indexes[INDEXES_MAX]; /* the secondary indexes of the covered buckets */
     uint64_t keys;                              /* intact keys that backup_read returns */

@@ -110,14 +110,13 @@ static void check_round_trip(const struct manifest *manifest, enum stream_versio
     manifest_encode(manifest, &bytes);
     assert_true(bytes.size < MANIFEST_SIZE_MAX);
     assert_true(manifest_decode(buffer_bytes(&bytes), decoded));
-    assert_int_equal(decoded->info.flags, manifest->info.flags);
     assert_int_equal(decoded->info.index_count, manifest->info.index_count);
     assert_memory_equal(decoded->info.indexes, manifest->info.indexes,
                         sizeof(manifest->info.indexes));
     assert_false(manifest_decode(bytes_of(bytes.data, bytes.size - 1), decoded));
 }
 
-static void test_a_manifest_keeps_unknown_flags_and_the_most_indexes(void **)
+static void test_a_manifest_keeps_the_most_indexes(void **)
 {
     CLEANUP(mem_freep) struct manifest *manifest = mem_alloc(sizeof(*manifest));
     CLEANUP(buffer_fini) struct buffer fields = {0};
@@ -126,9 +125,6 @@ static void test_a_manifest_keeps_unknown_flags_and_the_most_indexes(void **)
 
     info->partitions = PARTS;
     check_round_trip(manifest, STREAM_VERSION_FIRST);
-    info->flags = UINT32_C(1) << 31;
-    check_round_trip(manifest, STREAM_VERSION_INDEXES);
-    info->flags = 0;
     for (int i = 0; i < INDEX_FIELDS_MAX; i++) {
         memset(name, 'a' + i, sizeof(name));
         assert_null(index_fields_add(&fields, bytes_of(name, INDEX_PATH_SIZE_MAX)));
@@ -149,7 +145,7 @@ int main(void)
         cmocka_unit_test(test_positions_are_found_in_memory_and_in_every_run),
         cmocka_unit_test(test_no_position_is_lacking_after_an_error),
         cmocka_unit_test(test_times_are_read_as_people_write_them),
-        cmocka_unit_test(test_a_manifest_keeps_unknown_flags_and_the_most_indexes),
+        cmocka_unit_test(test_a_manifest_keeps_the_most_indexes),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -84,7 +84,7 @@ void backup_set_indexes(struct backup_info *info, const struct indexes *indexes)
 
 enum stream_version backup_version(const struct backup_info *info)
 {
-    if (info->flags != 0 || info->index_count > 0)
+    if (info->index_count > 0)
         return STREAM_VERSION_INDEXES;
     return info->grouped_count > 0 ? STREAM_VERSION_GROUPS : STREAM_VERSION_FIRST;
 }
@@ -176,7 +176,6 @@ void manifest_encode(const struct manifest *manifest, struct buffer *buffer)
         groups_encode(&groups, buffer);
     }
     if (backup_version(info) >= STREAM_VERSION_INDEXES) {
-        buffer_append_u32(buffer, info->flags);
         indexes_encode(&(struct indexes){info->index_count, (struct declared_index *)info->indexes},
                        buffer);
     }
@@ -230,11 +229,10 @@ static void read_groups(struct reader *reader, struct backup_info *info)
         __builtin_popcount(info->partitions) != 1 || groups.count != info->grouped_count;
 }
 
-static void read_flags_and_indexes(struct reader *reader, struct backup_info *info)
+static void read_indexes(struct reader *reader, struct backup_info *info)
 {
     CLEANUP(indexes_fini) struct indexes indexes = {0};
 
-    info->flags = reader_u32(reader);
     indexes_read(reader, &indexes);
     backup_set_indexes(info, &indexes);
     reader->failed |= indexes.count != info->index_count;
@@ -265,7 +263,7 @@ bool manifest_decode(struct bytes bytes, struct manifest *ret_manifest)
     }
     if (reader.rest.size > 0) {
         version = STREAM_VERSION_INDEXES;
-        read_flags_and_indexes(&reader, info);
+        read_indexes(&reader, info);
     }
     manifest_count(ret_manifest);
     return !reader.failed && reader.rest.size == 0 && version == backup_version(info) &&

@@ -38,7 +38,7 @@ struct stream_codec {
 enum stream_version {
     STREAM_VERSION_FIRST = 1,
     STREAM_VERSION_GROUPS = 2,  /* since 0.6 */
-    STREAM_VERSION_INDEXES = 3, /* since 1.0; it also has flags */
+    STREAM_VERSION_INDEXES = 3, /* since 1.0 */
 };
 
 struct stream {
