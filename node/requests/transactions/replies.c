@@ -105,8 +105,7 @@ static void take_lock(struct requests *requests, struct transaction *txn,
     if (item->locked || !is_needed(txn, item))
         return;
     txn->outcome = OUTCOME_ABORTED;
-    /* The lock was sent back. Its item may fail too, so no later one may be
-     * named. */
+    /* The lock was sent back. Its item may fail too, so no later one may be named. */
     if (outcome.verdict == REGISTER_AGAIN) {
         txn->sent_back = true;
         txn->loser = NULL;

@@ -23,8 +23,8 @@ static struct fixture *formed(void **state, void (*configure)(struct node_config
     return f;
 }
 
-/* Each key is a word of `keys`. A commit adds 1 to each. A word that ends with "!" is hot, and one
- * that ends with "?" must exist. */
+/* Each key is a word of `keys`. A commit adds 1 to each. A word that ends with "!" is hot, one
+ * that ends with "?" must exist, and one that ends with "-" must not. */
 static uint32_t transact(struct fixture *f, unsigned machine, enum rpc_method method,
                          const char *keys)
 {
@@ -37,12 +37,16 @@ static uint32_t transact(struct fixture *f, unsigned machine, enum rpc_method me
     for (unsigned i = 0; i < count; i++) {
         const size_t size = strcspn(keys, " ");
         const char mark = keys[size - 1];
+        const char *flag = mark == '!'   ? "hot"
+                           : mark == '?' ? "if_exists"
+                           : mark == '-' ? "if_absent"
+                                         : NULL;
         struct map_writer map = pack_map_open(&items);
 
         pack_str(pack_key(&map, "bucket"), "b");
-        pack_bin(pack_key(&map, "key"), bytes_of(keys, size - (mark == '!' || mark == '?')));
-        if (mark == '!' || mark == '?')
-            pack_bool(pack_key(&map, mark == '!' ? "hot" : "if_exists"), true);
+        pack_bin(pack_key(&map, "key"), bytes_of(keys, size - (flag != NULL)));
+        if (flag)
+            pack_bool(pack_key(&map, flag), true);
         if (method == RPC_REGISTER_COMMIT)
             pack_uint(pack_key(&map, "add"), 1);
         pack_map_close(&map);
@@ -310,6 +314,15 @@ static void test_the_waiting_locks_of_a_silent_node_block_nobody(void **state)
     assert_orphans_block_nobody(formed(state, NULL), true, 2000);
 }
 
+static void run_while_unreachable(struct fixture *f, unsigned machine)
+{
+    for (unsigned ms = 0; ms < 5000; ms++) {
+        for (unsigned other = (machine + 1) % 3; other != machine; other = (other + 1) % 3)
+            peer_of(&node_of(f, other)->peers, node_rig_id(machine))->interactive.down = true;
+        node_rig_run(&f->rig, 1);
+    }
+}
+
 /* Commits on one register through a node that the others take for silent, as if only their links to
  * it were broken. Returns how many further attempts these commits have needed. */
 static uint64_t repeats_while_unreachable(struct fixture *f, unsigned machine, unsigned commits)
@@ -327,14 +340,36 @@ static uint64_t repeats_while_unreachable(struct fixture *f, unsigned machine, u
         first = i == 0 ? request : first;
         node_rig_run(&f->rig, i == 0 ? 50 : 0);
     }
-    for (unsigned ms = 0; ms < 5000; ms++) {
-        for (unsigned other = (machine + 1) % 3; other != machine; other = (other + 1) % 3)
-            peer_of(&node_of(f, other)->peers, node_rig_id(machine))->interactive.down = true;
-        node_rig_run(&f->rig, 1);
-    }
+    run_while_unreachable(f, machine);
     assert_int_equal(count_with(f, first, commits, ""), commits);
     node_rig_run(&f->rig, 3000);
     return counters->transaction_attempts - before - commits;
+}
+
+/* Its lock of "a" waits behind the others until it is sent back, and "m" has failed by then. */
+static void test_a_lock_that_is_sent_back_lets_no_later_item_be_named(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+
+    f->rig.delay_ms = 5;
+    (void)transact(f, 0, RPC_REGISTER_COMMIT, "a z");
+    node_rig_run(&f->rig, 500);
+    for (unsigned machine = 0; machine < 3; machine++) {
+        uint32_t order;
+
+        for (unsigned i = 0; i < 60; i++) {
+            char keys[32];
+
+            (void)snprintf(keys, sizeof(keys), "a z%u", i);
+            (void)transact(f, machine, RPC_REGISTER_COMMIT, keys);
+        }
+        node_rig_run(&f->rig, 1);
+        order = transact(f, machine, RPC_REGISTER_COMMIT, "a- m? z");
+        run_while_unreachable(f, machine);
+        node_rig_run(&f->rig, 3000);
+        assert_string_equal(code(f, order), "conflict");
+        assert_int_equal(node_rig_number(&f->rig, order, "index", NULL), 0);
+    }
 }
 
 static void test_a_node_that_cannot_be_reached_still_gets_its_locks(void **state)
@@ -547,6 +582,7 @@ int main(void)
         TEST(test_the_waiting_locks_of_a_dead_node_block_nobody),
         TEST(test_the_waiting_locks_of_a_silent_node_block_nobody),
         TEST(test_a_node_that_cannot_be_reached_still_gets_its_locks),
+        TEST(test_a_lock_that_is_sent_back_lets_no_later_item_be_named),
         TEST(test_full_memory_keeps_no_guest_locked),
         TEST(test_commits_add_no_registers_to_a_full_node),
         TEST(test_a_hot_register_decides_many_commits_in_one_round),
