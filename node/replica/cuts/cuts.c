@@ -252,7 +252,7 @@ void cuts_note_write(struct replica *replica, const struct store_key *key)
 }
 
 /* If a purged tombstone had no report, an older value that another owner has reported would win.
- * Before the cut a purge does no harm, because all owners had that tombstone. */
+ * A purge cannot wait for a pause, so it is reported then too. */
 void cuts_note_erasure(struct replica *replica, const struct merkle_item *item)
 {
     const struct store_key key = {
@@ -260,10 +260,8 @@ void cuts_note_erasure(struct replica *replica, const struct merkle_item *item)
 
     if (!store_may_have_register(replica->store, &key))
         return;
-    for (unsigned i = 0; i < replica->cuts.count; i++) {
-        if (!replica->cuts.at[i]->is_paused)
-            report(replica, replica->cuts.at[i], &key, false);
-    }
+    for (unsigned i = 0; i < replica->cuts.count; i++)
+        report(replica, replica->cuts.at[i], &key, false);
 }
 
 /* --- for the loop --- */

@@ -60,7 +60,7 @@ void reports_add(struct replica *replica, struct reports *reports, const struct 
 {
     struct waiting_report report = {.is_home = is_home};
 
-    if (!note_reported(replica, reports, *key))
+    if (!note_reported(replica, reports, *key) && !is_home)
         return;
     if (!store_keep_place(replica->store, key, &report.place)) {
         reports->failed = true;

@@ -27,8 +27,8 @@ struct reports {
     uint64_t *reported;
 };
 
-/* Adds the register's present record, unless it is known to have a report. `key` may be
- * nameless if there is a record. */
+/* Adds the register's present record, unless it is known to have a report and is no home. `key` may
+ * be nameless if there is a record. */
 void reports_add(struct replica *replica, struct reports *reports, const struct store_key *key,
                  bool is_home);
 size_t reports_waiting_bytes(const struct reports *reports);
