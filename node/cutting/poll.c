@@ -232,7 +232,8 @@ void cutting_end_call(struct cutting *cutting, const struct arrival *end)
     struct roll_loop *loop;
     struct cut_reply reply;
 
-    if (end->call.kind != CALL_PLAIN || cutting_end_relay(cutting, end))
+    if ((end->call.kind != CALL_PLAIN && end->call.kind != CALL_BULKY) ||
+        cutting_end_relay(cutting, end))
         return;
     loop = &poll->roll.loops[end->call.target];
     loop->call = NULL;

@@ -132,12 +132,14 @@ static void answer_question(struct cutting *cutting, const struct cut_question *
     cut_reply_encode(&answer, payload);
 }
 
-/* Returns false if the question cannot be sent. */
+/* Returns false if the question cannot be sent. Clients' writes must not queue behind former
+ * states. */
 static bool pass_on(struct cutting *cutting, struct relay from, const struct message *request,
-                    const struct loop_mark *mark)
+                    const struct cut_question *question)
 {
+    const bool fetches = question->order == ORDER_FETCH || question->order == ORDER_FINISH;
     struct peers *peers = cutting->requests->peers;
-    struct peer *peer = peer_find(peers, mark->member, mark->loop);
+    struct peer *peer = peer_find(peers, question->to.member, question->to.loop);
     struct message message = {
         .kind = MESSAGE_CUT, .cluster_id = request->cluster_id, .payload = request->payload};
     struct relay *relay;
@@ -146,8 +148,8 @@ static bool pass_on(struct cutting *cutting, struct relay from, const struct mes
         return false;
     relay = mem_alloc(sizeof(*relay));
     *relay = from;
-    if (!peers_call(peers, peer, (struct call_for){CALL_PLAIN, relay, 0}, &message,
-                    (struct after){0})) {
+    if (!peers_call(peers, peer, (struct call_for){fetches ? CALL_BULKY : CALL_PLAIN, relay, 0},
+                    &message, (struct after){0})) {
         mem_free(relay);
         return false;
     }
@@ -178,7 +180,7 @@ void cutting_serve(struct cutting *cutting, uint64_t link, const struct message 
         const bool is_for_this_loop =
             question.to.member == env->config.node_id && question.to.loop == env->config.loop;
 
-        if (!is_for_this_loop && pass_on(cutting, from, request, &question.to))
+        if (!is_for_this_loop && pass_on(cutting, from, request, &question))
             return;
         if (is_for_this_loop && env->phase == NODE_SERVING)
             answer_question(cutting, &question, &payload);

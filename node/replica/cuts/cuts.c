@@ -36,15 +36,17 @@ static unsigned count_of(const struct cuts *cuts, enum cut_kind kind)
 
 /* --- the end --- */
 
+/* A process that stood still during its pause owes no rest for that. */
 static void end_pause(struct replica *replica, struct cut *cut)
 {
+    const uint64_t end_us = MIN(replica->env->now_us, MAX(cut->until_ms * 1000, cut->paused_us));
     struct cuts *cuts = &replica->cuts;
 
     assert(cut->is_paused && cuts->paused_count > 0);
     cut->is_paused = false;
     cuts->paused_count--;
     cuts->rested_us[cut->kind] = MAX(cuts->rested_us[cut->kind], cut->paused_us) +
-                                 CUT_PAUSE_SHARE * (replica->env->now_us - cut->paused_us);
+                                 CUT_PAUSE_SHARE * (end_us - cut->paused_us);
     map_fini(&cut->homes);
     replica_list_move(&replica->starting, &cuts->delayed);
 }

@@ -7,7 +7,11 @@
 #include "proto/wire/choice.h"
 #include "proto/wire/formers.h"
 
-enum { REPORTED_SLOTS = 1 << 17, BATCH_MAX = 256, READY_BYTES = 2 << 20 };
+enum {
+    REPORTED_SLOTS = 1 << 17,
+    BATCH_MAX = 256,
+    READY_BYTES = 4 << 20, /* it includes the last reply, until the backup has confirmed that */
+};
 
 struct waiting_report {
     struct store_place place;

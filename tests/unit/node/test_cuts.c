@@ -232,6 +232,19 @@ static void test_a_loop_pauses_for_a_tenth_of_the_time_however_it_is_asked(void 
     assert_non_null(cuts_pause(replica_of(f, A), &of_some));
 }
 
+static void test_a_loop_that_stood_still_during_its_pause_owes_no_long_rest(void **state)
+{
+    struct fixture *f = formed(state);
+
+    assert_non_null(pause_at(f, A, 1));
+    f->rig.machines[A].frozen = true;
+    node_rig_run(&f->rig, 2000);
+    f->rig.machines[A].frozen = false;
+    node_rig_release(&f->rig);
+    node_rig_run(&f->rig, 1);
+    assert_non_null(pause_at(f, A, 2));
+}
+
 static void test_a_silent_loop_delays_writes_briefly_and_is_left_out(void **state)
 {
     struct fixture *f = formed(state);
@@ -347,6 +360,20 @@ static uint64_t keys_of(struct fixture *f)
     return root_of(f, A).count + root_of(f, B).count + root_of(f, C).count;
 }
 
+static void test_former_states_take_the_bulk_link(void **state)
+{
+    struct fixture *f = formed(state);
+    const struct peer *peer = peer_of(&node_of(f, A)->peers, node_rig_id(B));
+    unsigned before;
+
+    assert_int_equal(step(f, CUT_BEGIN).state, CUT_KEPT);
+    f->rig.machines[B].frozen = true;
+    before = peer->bulk.outstanding;
+    (void)send_step(f, CUT_FETCH);
+    node_rig_release(&f->rig);
+    assert_int_equal(peer->bulk.outstanding, before + 1);
+}
+
 static void test_a_purge_is_reported(void **state)
 {
     struct fixture *f = formed(state);
@@ -413,7 +440,7 @@ static void test_compaction_waits_for_former_states_that_take_no_memory(void **s
 
     node_rig_run(&f->rig, 10000);
     assert_int_equal(store->compaction.state, COMPACTION_COPIED);
-    assert_in_range(cuts_memory(replica_of(f, A)), 1, 6 * LARGE);
+    assert_in_range(cuts_memory(replica_of(f, A)), 1, 10 * LARGE);
     assert_int_equal(finish(f, &formers), CUT_COMPLETE);
     assert_in_range(count_of(&formers), 2 * COUNT, NODES * COUNT);
     (void)step(f, CUT_END);
@@ -434,7 +461,7 @@ static void test_compaction_does_not_wait_for_ever(void **state)
 
 static void test_a_loop_without_room_for_reports_ends_its_part_and_goes_on_writing(void **state)
 {
-    struct fixture *f = with_waiting_reports(state, 4);
+    struct fixture *f = with_waiting_reports(state, 6);
     struct replica *replica = replica_of(f, A);
     CLEANUP(buffer_fini) struct buffer names = {0};
     static uint8_t key[1000], room[REGISTER_NAME_SIZE_MAX];
@@ -505,11 +532,13 @@ int main(void)
         TEST(test_an_owner_that_pauses_delays_the_accepts_of_others),
         TEST(test_a_write_that_has_not_waited_ends_the_loops_part),
         TEST(test_a_loop_pauses_for_a_tenth_of_the_time_however_it_is_asked),
+        TEST(test_a_loop_that_stood_still_during_its_pause_owes_no_long_rest),
         TEST(test_a_silent_loop_delays_writes_briefly_and_is_left_out),
         TEST(test_two_backups_may_begin_at_once),
         TEST(test_a_loop_without_a_vote_has_no_part),
         TEST(test_a_loop_takes_part_only_after_its_search_for_intents),
         TEST(test_a_home_in_another_bucket_is_paused_and_reported_without_its_name),
+        TEST(test_former_states_take_the_bulk_link),
         TEST(test_a_purge_is_reported),
         TEST(test_a_former_state_that_cannot_be_read_ends_the_loops_part),
         TEST(test_compaction_waits_for_former_states_that_take_no_memory),
