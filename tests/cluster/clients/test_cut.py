@@ -94,7 +94,8 @@ def test_it_reports_the_first_former_state_of_each_chosen_register_that_changes(
     a.call('register_delete', 'bank', 'bob')
     a.call('put', 'bank', 'plain', 'x')
     found = finish(b, cut, ['bank'])
-    assert values(found) == {('bank/ann', b'old'), ('bank/bob', b'old'), ('bank/new', None)} and len(found) == 6
+    assert values(found) == {('bank/ann', b'old'), ('bank/bob', b'old'), ('bank/new', None)}
+    assert len(found) == 6
     named = finish(a, cut, ['bank'], [('bank', 'ann'), ('bank', 'eve'), ('bank', 'none'), ('other', 'ann')])
     assert values(named) == {('bank/eve', b'old'), ('bank/none', None)}
     ask(a, END, cut['cursor'], ['bank'])
@@ -104,8 +105,9 @@ def test_it_reports_the_first_former_state_of_each_chosen_register_that_changes(
 def test_it_refuses_a_malformed_parameter(cluster):
     a, = cluster.start('a', partitions=16)
     name = struct.pack('<I', 3) + b'\1bk'
-    for parameter in (None, [[], ASK, b''], [[], 5, b'', b''], [[''], ASK, b'', b''], [['b'] * 65, ASK, b'', b''],
-                      [[], FETCH, b'', name], [[], FINISH, b'', name[:-1]], [[], FINISH, b'', name * 4097]):
+    for parameter in (None, [[], ASK, b''], [[], 5, b'', b''], [[''], ASK, b'', b''],
+                      [['b'] * 65, ASK, b'', b''], [[], FETCH, b'', name], [[], FINISH, b'', name[:-1]],
+                      [[], FINISH, b'', name * 4097]):
         refused('bad_request', 'cut takes', a.call, 'cut', parameter)
 
 
@@ -150,7 +152,8 @@ def test_tokens_for_some_buckets_cannot_use_up_the_cuts_of_a_token_for_all(clust
     (a,), tokens = start_with_tokens(cluster, 'a', partitions=16)
     with tokens.connect(a, 'app') as app, tokens.connect(a, 'reader') as reader:
         cuts = [begin(app) for _ in range(8)]
-        wait_until('there is no room', lambda: all(ask(app, FETCH, cut['cursor'])['state'] == KEPT for cut in cuts)
+        wait_until('there is no room',
+                   lambda: all(ask(app, FETCH, cut['cursor'])['state'] == KEPT for cut in cuts)
                    and ask(app, BEGIN)['state'] == MISSED)
         assert ask(reader, BEGIN)['state'] == KEPT
 

@@ -208,8 +208,8 @@ static void end_backup(struct sim_cluster *cluster, struct cut_client *client)
 {
     for (unsigned key = 0; key < REGISTER_KEYS; key++) {
         struct saved_register *saved = &client->backup.saved[key];
+        struct former best = {0};
         struct former_state state;
-        struct former best;
 
         if (!(client->open >> key & 1))
             continue;
