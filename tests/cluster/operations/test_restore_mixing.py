@@ -77,7 +77,7 @@ def test_a_refusal_names_registers_and_changes_no_key(cluster):
     assert restored(node, backups.path, '--bucket', 'plain') == {'added': KINDS - 2, 'unchanged': 2}
 
 
-def test_an_interrupted_restore_and_a_copy_need_no_flag(cluster):
+def test_an_interrupted_restore_and_a_new_copy_need_no_flag(cluster):
     old, backups = saved(cluster)
     new, = started(cluster, 'x')
     wait_transactions([new])
@@ -89,9 +89,13 @@ def test_an_interrupted_restore_and_a_copy_need_no_flag(cluster):
         assert restored(node, backups.path) == {'added': 2, 'unchanged': 1}
     commit(old, a1='2', a2=None)
     assert restored(old, backups.path, '--bucket', 'b', '--as', 'copy') == {'added': 3}
+    as_copy = '--bucket', 'b', '--as', 'copy'
+    assert restored(old, backups.path, *as_copy) == {'unchanged': 3}
     commit(old, 'copy', a1='2', a2=None)
-    done = backups.run('restore', '--bucket', 'b', '--as', 'copy')
-    assert done.returncode == 0 and 'transaction' not in done.stderr, done
+    backups.refuses('"copy" "a1": present', 'restore', *as_copy)
+    commit(old, 'copy', new='1')
+    backups.refuses('"copy" "new": present', 'restore', *as_copy, '--overwrite')
+    assert backups.run('restore', *as_copy, '--exact', '--yes').returncode == 0
     backups.refuses(MIXES, 'restore', '--bucket', 'b', '--as', 'b')
 
 

@@ -47,6 +47,14 @@ static bool is_mixed(const struct mix *mix)
     return has_old(mix) && mix->present.key.size > 0;
 }
 
+/* A copy under a new name belongs with no other bucket, but can be mixed in itself. */
+static bool is_copy(const struct invariants *invariants)
+{
+    const struct arguments *arguments = &invariants->import->tool->arguments;
+
+    return arguments->as && strcmp(arguments->as, arguments->bucket) != 0;
+}
+
 /* Whether the restore only adds registers to a cluster other than the backup's. A bucket without
  * registers then awaits its own restore. Elsewhere, a transaction may have emptied it. */
 static bool fills_new_cluster(const struct invariants *invariants, const struct mix *mix)
@@ -104,6 +112,8 @@ static void take_record(struct comparison *comparison, const struct backup_recor
 
     if (!record_has_content(record) || !is_on_side(comparison, key->bucket, key->key))
         return;
+    if (is_copy(comparison->invariants))
+        key->bucket = comparison->sweep.selection.target;
     if (comparison->side == SELECTED)
         sweep_note_bucket(&comparison->sweep, key->bucket);
     else if (fills_new_cluster(comparison->invariants, comparison->mix) &&
@@ -152,18 +162,19 @@ static bool compare_saved(struct comparison *comparison)
 static struct listing list_registers(const struct invariants *invariants, enum side side)
 {
     return (struct listing){.tool = invariants->import->tool,
-                            .bucket = side == SELECTED ? invariants->sweep->selection.bucket
+                            .bucket = side == SELECTED ? invariants->sweep->selection.target
                                                        : shoal_view(NULL, 0),
                             .registers = true};
 }
 
-/* Finds the next register that has a value, in a bucket that the backup covers. */
+/* Finds the next register that has a value, in the named bucket or one that the backup covers. */
 static bool next_register(struct listing *listing, const struct sweep *sweep,
                           struct shoal_entry *ret_entry)
 {
     do {
         for (bool deleted; listing_next(listing, ret_entry, &deleted);) {
-            if (!deleted && backup_covers(sweep->backup, ret_entry->bucket))
+            if (!deleted &&
+                (listing->bucket.size > 0 || backup_covers(sweep->backup, ret_entry->bucket)))
                 return true;
         }
     } while (listing_next_page(listing));
@@ -185,7 +196,10 @@ static bool compare_new(struct comparison *comparison)
 
     positions_rewind(&sweep->saved);
     while (!is_mixed(comparison->mix) && next_register(&listing, sweep, &entry)) {
-        if (is_on_side(comparison, entry.bucket, entry.key) && sweep_is_new(sweep, &entry, true))
+        const struct shoal_bytes saved_bucket =
+            is_copy(comparison->invariants) ? sweep->selection.bucket : entry.bucket;
+
+        if (is_on_side(comparison, saved_bucket, entry.key) && sweep_is_new(sweep, &entry, true))
             note_difference(comparison, entry.bucket, entry.key, IMPORT_DELETES);
     }
     return sweep_may_go_on(sweep) &&
@@ -273,7 +287,7 @@ static enum verdict judge(const struct invariants *invariants, struct mix *mix)
 
     if (good && !has_old(mix))
         return NO_MIX;
-    if (good && !is_mixed(mix) && !mix->met_damage) {
+    if (good && !is_mixed(mix) && !mix->met_damage && !is_copy(invariants)) {
         if (lacks_buckets(invariants) &&
             (invariants->has_transactions || !fills_new_cluster(invariants, mix)))
             return LACKS_BUCKETS;
@@ -325,6 +339,8 @@ static const char *remedy_for(const struct invariants *invariants, enum verdict 
         return "try again";
     if (verdict == DAMAGED)
         return "choose a backup that 'shoal backups --verify' finds intact";
+    if (is_copy(invariants))
+        return "give --as a new name, or replace that bucket's keys with --exact";
     if (lacks_buckets(invariants))
         return "set ALL buckets back with --exact, from a backup of everything and with a token "
                "for all buckets";
@@ -368,18 +384,17 @@ bool invariants_allow(struct invariants *invariants)
 {
     const struct tool *tool = invariants->import->tool;
     const struct arguments *arguments = &tool->arguments;
-    const bool is_copy = arguments->as && strcmp(arguments->as, arguments->bucket) != 0;
     json_auto_t *hello = NULL;
     bool is_whole;
 
-    if (arguments->diff || arguments->mix_registers || is_copy)
+    if (arguments->diff || arguments->mix_registers)
         return true;
     hello = retry_ask_hello(&(struct patience){0}, tool);
     if (!hello)
         return false;
     invariants->token_is_limited =
         json_array_size(json_object_get(json_object_get(hello, "client"), "buckets")) > 0;
-    is_whole = !arguments->bucket && !lacks_buckets(invariants);
+    is_whole = is_copy(invariants) || (!arguments->bucket && !lacks_buckets(invariants));
     if (is_whole && arguments->exact)
         return true;
     invariants->has_transactions = may_use_transactions(&(struct patience){0}, tool);
