@@ -8,7 +8,7 @@
     regions   the pause and a backup's time in three distant regions; needs root
 
 Beside each backup, one client renews a lock with a timeout of 200 ms, or between regions with the default.
-The exit code is 1 if a backup of this release is marked or lacks its cut, or if a renewal fails during one."""
+It exits with 1 if a backup of this release is marked or lacks its cut, or if a renewal fails during one."""
 import argparse
 import contextlib
 import dataclasses
@@ -33,7 +33,8 @@ import msgpack
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
 from harness.bank import transfer  # noqa: E402
-from harness.cluster import SHOAL, SHOALD, Cluster, Node, patiently, temporary_cluster, wait_voting  # noqa: E402
+from harness.cluster import (SHOAL, SHOALD, Cluster, Node, patiently, temporary_cluster,  # noqa: E402
+                             wait_voting)
 from harness.last_release import SHOALD as NODE_IN_BUILD, TOOL as TOOL_IN_BUILD  # noqa: E402
 from harness.old_programs import old_tree  # noqa: E402
 from harness.proxy import Proxy  # noqa: E402
@@ -194,7 +195,8 @@ def measure_waits(flags: argparse.Namespace) -> Iterator[bool]:
                          f'and {longest_ms(taken.during(commits, after_s=5)):.0f} ms afterwards')
 
 
-def beside(kind: str, load: Load, programs: tuple[str, str], registers: int) -> tuple[list[Taken], ...]:
+def beside(kind: str, load: Load, programs: tuple[str, str],
+           registers: int) -> tuple[list[Taken], list[Call], list[Call]]:
     """Takes a full backup and an incremental one. Also returns the calls of the load, and the renewals."""
     with temporary_cluster() as cluster, ThreadPoolExecutor(1) as other:
         nodes, backups = start(cluster, registers, programs[0]), []
@@ -202,8 +204,8 @@ def beside(kind: str, load: Load, programs: tuple[str, str], registers: int) -> 
             nodes.pop().kill()
         with sending(nodes, load) as calls, renewing(nodes[1], timeout_ms=200) as renewals:
             for _ in range(2):
-                second = kind == 'backup' and other.submit(
-                    take, programs[1], cluster.directory / 'second', '--node', nodes[1].address)
+                second = other.submit(take, programs[1], cluster.directory / 'second', '--node',
+                                      nodes[1].address) if kind == 'backup' else None
                 backups.append(take(programs[1], cluster.directory / 'first', '--node', nodes[0].address))
                 backups += [second.result()] if second else []
     return backups, calls, renewals
@@ -248,7 +250,8 @@ def measure_regions(flags: argparse.Namespace) -> Iterator[bool]:
     for round_trip_ms in flags.round_trips:
         with temporary_cluster() as cluster, delaying(cluster, round_trip_ms / 2) as wan:
             (eu, *_), (us, *_), _ = wan.form('eu', 'us', 'ap', loops=1, partitions=PARTITIONS)
-            with sending([eu, us], Load(transfers, 50)) as commits, renewing(us) as renewals:
+            load = Load(transfers, flags.transfers / 20)
+            with sending([eu, us], load) as commits, renewing(us) as renewals:
                 taken = take(SHOAL, cluster.directory / 'backups', '--node', eu.address)
                 time.sleep(5)
             cluster.end()
@@ -260,11 +263,12 @@ def measure_regions(flags: argparse.Namespace) -> Iterator[bool]:
 def main() -> None:
     parts = {'waits': measure_waits, 'loads': measure_loads, 'long': measure_long, 'regions': measure_regions}
     kinds = ['transfers', 'absent', 'backup', 'distinct', 'import', 'large']
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('parts', nargs='*', metavar='PART', default=['waits'])
     parser.add_argument('--registers', type=int, default=1_000_000, help='that nobody writes')
     parser.add_argument('--backups', type=int, default=6, help='for the part waits')
-    parser.add_argument('--transfers', type=int, default=1000, help='a second')
+    parser.add_argument('--transfers', type=int, default=1000, help='a second; in regions, a twentieth')
     parser.add_argument('--writes', type=int, default=10_000, help='to distinct registers, a second')
     parser.add_argument('--pass-seconds', type=int, default=600, help='at most 600')
     parser.add_argument('--loads', nargs='+', choices=kinds, default=kinds)
