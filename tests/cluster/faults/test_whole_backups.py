@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from harness.backups import Backups, call_all, exported
-from harness.bank import ACCOUNTS, balances, take_whole, transfer, transferring
+from harness.bank import ACCOUNTS, take_whole, transfer, transferring
 from harness.changes import command, newcomers
 from harness.cluster import SHOAL, SHOALD, environment, shoal, wait_delivered, wait_until, wait_voting
 from harness.last_release import TOOL, V0_14, built

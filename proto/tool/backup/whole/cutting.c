@@ -369,6 +369,11 @@ bool cutting_postpone(struct run *run, const struct shoal_entry *listed)
 
 /* --- after the pass --- */
 
+static void wait_for_owners(const struct cutting *cut)
+{
+    wait_readable(-1, cut->state == CUT_KEPT ? SHORT_WAIT_US : RETRY_PAUSE_US);
+}
+
 /* Takes all that the owners have stored up to now, and their reports of the collected names. */
 static bool fetch_all(struct run *run)
 {
@@ -388,7 +393,7 @@ static bool fetch_all(struct run *run)
         else if (shoal_now_us() >= moved_us + patience_us(run))
             cutting_lose(run, cause_of_failure(cut));
         else
-            wait_readable(-1, cut->state == CUT_KEPT ? SHORT_WAIT_US : RETRY_PAUSE_US);
+            wait_for_owners(cut);
     }
     buffer_clear(&cut->names);
     cut->name_count = 0;
