@@ -23,15 +23,7 @@ static_assert((int)REDIS_JOINT_KEYS_MAX <= (int)RPC_TRANSACTION_ITEMS_MAX);
 #define SNAPSHOT_LIMIT "16 MiB of values to read"
 static_assert(RPC_TRANSACTION_BYTES_MAX == 4 << 20 && RPC_SNAPSHOT_BYTES_MAX == 16 << 20);
 
-enum {
-    OP_OVERHEAD = 64, /* the most that a packed op takes beside its names and its value */
-    /* From so many misses for each write on, reads and writes go in separate runs. That takes more
-     * round trips, so it is done only if a read can be as quick as NEAR_US. The second number holds
-     * once a connection's runs have been shortened, because a short run cannot reach the first. */
-    MISSES_PER_WRITE = 7,
-    MISSES_PER_WRITE_AGAIN = 4,
-    NEAR_US = 10 * 1000,
-};
+enum { OP_OVERHEAD = 64 }; /* the most that a packed op takes beside its names and its value */
 
 static struct redis_step *first_step(const struct redis_joint *joint)
 {
@@ -354,45 +346,12 @@ static void apply(struct redis_joint *joint)
 
 /* --- replies --- */
 
-static void note_read(struct redis_joint *joint, struct redis_slot *slot,
-                      const struct shoal_register *found)
+static void note_read(struct redis_slot *slot, const struct shoal_register *found)
 {
-    joint->keys->is_near |= joint->keys->gateway->now_us < joint->began_us + NEAR_US;
     slot->version = found->version;
     slot->state = (struct redis_state){.exists = found->exists,
                                        .value = bytes_of(found->value.data, found->value.size),
                                        .expires_ms = found->expires_ms};
-}
-
-/* A commit's check of an absent key leaves a record on the nodes. Returns whether there would be so
- * many that the runs with several commands have been shortened instead, as after a conflict. */
-static bool shortens_for_misses(const struct redis_joint *joint)
-{
-    bool is_written[REDIS_JOINT_KEYS_MAX] = {}, shortens = false;
-    unsigned writes = 0, misses = 0;
-    const struct redis_step *step;
-    const struct redis_run *run;
-
-    TAILQ_FOREACH(run, &joint->runs, link)
-    {
-        TAILQ_FOREACH(step, &run->steps, link)
-        {
-            writes += step->action.change != CHANGE_NONE;
-            is_written[step->place] |= step->action.change != CHANGE_NONE;
-        }
-    }
-    for (unsigned i = 0; i < joint->slot_count; i++)
-        misses += !is_written[i] && !joint->slots[i].state.exists;
-    TAILQ_FOREACH(run, &joint->runs, link)
-    {
-        const unsigned ratio = run->session->lost ? MISSES_PER_WRITE_AGAIN : MISSES_PER_WRITE;
-
-        if (misses >= ratio * writes && !has_one_command(run)) {
-            redis_run_note(run, true);
-            shortens = true;
-        }
-    }
-    return shortens;
 }
 
 static void take_get(struct gateway_call *call, struct shoal_reply *reply)
@@ -409,7 +368,7 @@ static void take_get(struct gateway_call *call, struct shoal_reply *reply)
     joint->cluster_failed |=
         reply->failed && strcmp(redis_error_code(reply->code, true), "UNAVAILABLE") == 0;
     if (!joint->get_failed) {
-        note_read(joint, slot, &found);
+        note_read(slot, &found);
         redis_keep_value(&slot->state);
         joint->copies_size += found.value.size;
         joint->call.connection->held += found.value.size;
@@ -420,8 +379,6 @@ static void take_get(struct gateway_call *call, struct shoal_reply *reply)
     joint->copies_size = 0;
     if (joint->get_failed)
         split(joint, joint->cluster_failed);
-    else if (joint->keys->is_near && shortens_for_misses(joint))
-        end(joint);
     else
         apply(joint);
 }
@@ -435,7 +392,7 @@ static void take_snapshot(struct redis_joint *joint, struct shoal_reply *reply)
         struct shoal_register found = {0};
 
         is_whole = is_whole && (at->need == NEED_NOTHING || shoal_snapshot_next(&snapshot, &found));
-        note_read(joint, at, &found);
+        note_read(at, &found);
         joint->read_size += found.value.size;
     }
     if (weigh_piece(joint, joint->read_size > REDIS_JOINT_SIZE_MAX)) {
@@ -546,7 +503,6 @@ void redis_joint_begin(struct redis_joint *joint)
     bool reads = false;
 
     joint->has_begun = true;
-    joint->began_us = joint->keys->gateway->now_us;
     joint->call.done = call_done;
     joint->call.connection = TAILQ_FIRST(&joint->runs)->session->connection;
     TAILQ_FOREACH(run, &joint->runs, link)

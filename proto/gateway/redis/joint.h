@@ -59,7 +59,6 @@ struct redis_joint {
     unsigned gets;
     bool get_failed, cluster_failed;
     uint64_t formed_in; /* the pass of claims.c */
-    uint64_t began_us;
     uint64_t lapses_us; /* when its claims end at the latest */
     size_t size;        /* of its runs */
     size_t read_size;   /* of the values that it has read */

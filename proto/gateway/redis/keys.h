@@ -64,7 +64,6 @@ struct redis_keys {
     uint64_t answered_us; /* when the cluster last answered a turn */
 
     unsigned pieces; /* how many runs are pieces of long commands (order.c) */
-    bool is_near;    /* some read of a joint turn has been quick, so it has not crossed regions */
 
     /* These belong to claims.c. */
     struct redis_runs waiting_runs;

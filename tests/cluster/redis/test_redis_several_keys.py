@@ -3,7 +3,6 @@
 import concurrent.futures
 import itertools
 import threading
-import time
 from collections.abc import Callable
 from typing import Any
 
@@ -205,23 +204,6 @@ def test_pieces_go_side_by_side_and_no_later_command_overtakes_one(cluster: Clus
     assert {len(items) for items, _ in proxy.heard(COMMIT)} == {100, 50}
     proxy.faults.clear()
     assert [redis.receive() for _ in range(9)] == [2] + ['OK'] * 8
-
-
-def test_many_misses_of_a_pipeline_are_in_no_commit_unless_round_trips_are_long(cluster: Cluster) -> None:
-    _, proxy, gateway = start_behind_proxy(cluster)
-
-    def count_ops() -> int:
-        proxy.requests.clear()
-        answers = gateway.connect().pipeline(
-            'set n 0', *(['get', f'k{i}'] if i % 10 else ['incr', 'n'] for i in range(400)))
-        assert answers[1:] == [None if i % 10 else i // 10 + 1 for i in range(400)]
-        return sum(len(items) for items, _ in proxy.heard(COMMIT))
-    proxy.edit = lambda _: time.sleep(0.02)  # as between regions
-    assert count_ops() > 300
-    proxy.edit = None
-    redis = gateway.connect()
-    wait_until('the gateway has seen a quick read',
-               lambda: all(redis('mget', 'a', 'b') for _ in range(20)) and count_ops() < 100)
 
 
 def test_only_deletes_go_key_by_key_if_a_commit_finds_no_room(cluster: Cluster) -> None:
