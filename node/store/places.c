@@ -3,7 +3,8 @@
 
 #include "node/store/private.h"
 
-enum { PATIENCE_MS = 30000, CRAMPED_PATIENCE_MS = 1000 };
+/* Compaction waits so long at most, and until this part of the free space is used up. */
+enum { PATIENCE_MS = 30000, PATIENCE_SPACE_PART = 4 };
 
 bool store_keep_place(struct store *store, const struct store_key *key,
                       struct store_place *ret_place)
@@ -38,6 +39,16 @@ uint32_t store_place_size(const struct store_place *place)
     return entry_plain_size(&(struct entry){.sizes = place->sizes & INDEX_SIZE_MAX});
 }
 
+uint64_t store_place_losses(const struct store *store)
+{
+    return store->compaction.place_losses;
+}
+
+bool store_place_is_lost(const struct store *store, const struct store_place *place)
+{
+    return place->sizes > 0 && !store_segments_find(&store->segments, place->segment);
+}
+
 bool store_may_have_register(const struct store *store, const struct store_key *key)
 {
     const struct entry *entry = store_state_find(store, key);
@@ -57,7 +68,8 @@ bool store_places_delay_compaction(const struct store *store)
     for (unsigned i = 0; i < compaction->victims.count; i++)
         has_places |=
             store_segments_find(&store->segments, compaction->victims.at[i])->kept_places > 0;
-    return has_places &&
-           store->now_ms <
-               compaction->copied_ms + (store_may_copy(store) ? PATIENCE_MS : CRAMPED_PATIENCE_MS);
+    return has_places && store->now_ms < compaction->copied_ms + PATIENCE_MS &&
+           store->free_bytes >= compaction->copied_free_bytes -
+                                    compaction->copied_free_bytes / PATIENCE_SPACE_PART &&
+           store_may_copy(store);
 }

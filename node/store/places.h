@@ -12,12 +12,15 @@ struct store_place {
 };
 
 /* Finds the place of the key's record, and makes compaction wait before it gives up that segment.
- * It waits for half a minute at most, or for a second if the disk is nearly full. Returns false if
- * the record is damaged. */
+ * It waits for half a minute at most, and only while the disk has room. Returns false if the record
+ * is damaged. */
 MUST_CHECK bool store_keep_place(struct store *store, const struct store_key *key,
                                  struct store_place *ret_place);
 void store_release_place(struct store *store, const struct store_place *place);
 uint32_t store_place_size(const struct store_place *place); /* without compression */
+/* Counts the segments that compaction has given up although they had kept places. */
+uint64_t store_place_losses(const struct store *store);
+bool store_place_is_lost(const struct store *store, const struct store_place *place);
 /* As store_read. The outcome is STORE_E_UNREADABLE if the record is no longer there. */
 MUST_CHECK int store_read_place(struct store *store, const struct store_place *place, uint64_t tag,
                                 struct effects *effects, struct store_record *ret_record);

@@ -273,6 +273,7 @@ void cuts_step(struct replica *replica)
     for (unsigned i = replica->cuts.count; i-- > 0;) {
         struct cut *cut = replica->cuts.at[i];
 
+        reports_check_places(replica, &cut->reports);
         if (is_over(replica, cut))
             cut_end(replica, cut);
         else if (reports_want_reading(&cut->reports))

@@ -99,6 +99,21 @@ static struct bytes take_waiting(struct reports *reports, struct waiting_report 
     return bytes_of(at + sizeof(*ret_report), ret_report->name_size);
 }
 
+/* The lost places may all belong to another cut, such as that of a backup which was killed. */
+void reports_check_places(const struct replica *replica, struct reports *reports)
+{
+    struct waiting_report report;
+
+    if (reports->place_losses == store_place_losses(replica->store))
+        return;
+    reports->place_losses = store_place_losses(replica->store);
+    for (size_t at = reports->waiting_from; at < reports->waiting.size && !reports->failed;
+         at += sizeof(report) + report.name_size) {
+        memcpy(&report, reports->waiting.data + at, sizeof(report));
+        reports->failed = store_place_is_lost(replica->store, &report.place);
+    }
+}
+
 /* --- reading ahead --- */
 
 static void free_batch(struct report_batch *batch)

@@ -19,6 +19,7 @@ struct reports {
 
     struct buffer waiting; /* struct waiting_report, each with a name if the register was absent */
     size_t waiting_from;   /* the bytes before this offset are used up */
+    uint64_t place_losses; /* store_place_losses when their places were last checked */
     struct report_batch *batch; /* the reads that are under way, or NULL */
     struct buffer ready;        /* entries of the form: number u64 | u32 size, former state */
 
@@ -33,6 +34,8 @@ void reports_add(struct replica *replica, struct reports *reports, const struct 
                  bool is_home);
 size_t reports_waiting_bytes(const struct reports *reports);
 uint64_t reports_memory(const struct replica *replica, const struct reports *reports);
+/* Sets `failed` if compaction has given up the place of a waiting report. */
+void reports_check_places(const struct replica *replica, struct reports *reports);
 
 bool reports_want_reading(const struct reports *reports);
 void reports_read_ahead(struct replica *replica, struct reports *reports);

@@ -263,6 +263,7 @@ static void end_copies(struct store *store, struct effects *effects)
     compaction->write = store->writer.last_number;
     compaction->state = COMPACTION_COPIED;
     compaction->copied_ms = store->now_ms;
+    compaction->copied_free_bytes = store->free_bytes;
     if (compaction->victims.count == 0)
         end_compaction(store);
     else
@@ -542,7 +543,11 @@ static void forget_segments(struct store *store)
 
     assert(compaction->write <= store->writer.synced);
     for (unsigned i = 0; i < compaction->victims.count; i++) {
-        assert(store_segments_find(&store->segments, compaction->victims.at[i])->live == 0);
+        const struct segment *victim =
+            store_segments_find(&store->segments, compaction->victims.at[i]);
+
+        assert(victim->live == 0);
+        compaction->place_losses += victim->kept_places > 0;
         store_segments_remove(&store->segments, compaction->victims.at[i]);
         store_writer_note_void(&store->writer, compaction->victims.at[i]);
         store->compactions++;

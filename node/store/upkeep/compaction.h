@@ -61,7 +61,9 @@ struct store_compaction {
     uint64_t shrink_to;
     uint64_t sweep_to; /* segments up to this one are compacted oldest first */
     uint64_t write;
-    uint64_t copied_ms; /* when the state became COMPACTION_COPIED */
+    uint64_t copied_ms;         /* when the state became COMPACTION_COPIED */
+    uint64_t copied_free_bytes; /* the disk's free space at that time */
+    uint64_t place_losses;      /* see store_place_losses */
     uint64_t tag;
     /* The offset of the first damaged value in the victim that is being read, or UINT64_MAX. */
     uint64_t damaged_at;

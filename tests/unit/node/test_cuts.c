@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 enum { A, B, C, NODES };
-enum { DELAY_MS = 2000, SOON_MS = 30000, PAUSE_MS = 75, LARGE = 1 << 20 };
+enum { DELAY_MS = 2000, SOON_MS = 30000, PAUSE_MS = 75, LARGE = 1 << 20, DISK = 1 << 30 };
 
 #define RUN_UNTIL(f, condition)                                                                    \
     for (unsigned waited_ms = 0; !(condition); waited_ms++) {                                      \
@@ -459,6 +459,58 @@ static void test_compaction_does_not_wait_for_ever(void **state)
     assert_int_equal(finish(f, &formers), CUT_LOST);
 }
 
+/* The disk is still empty, and has DISK bytes. */
+static struct fixture *with_waiting_compaction(void **state)
+{
+    struct fixture *f = with_waiting_reports(state, 16);
+    const struct store *store = replica_of(f, A)->store;
+
+    node_rig_run(&f->rig, 10000);
+    assert_int_equal(store->compaction.state, COMPACTION_COPIED);
+    assert_int_equal(store->free_bytes, DISK);
+    return f;
+}
+
+/* Returns how many cuts the loop has soon afterwards. */
+static unsigned cuts_with_space(struct fixture *f, uint64_t free_bytes, uint64_t total_bytes)
+{
+    store_set_space(replica_of(f, A)->store, free_bytes, total_bytes);
+    node_rig_run(&f->rig, 500);
+    return replica_of(f, A)->cuts.count;
+}
+
+static void test_a_cut_ends_when_its_wait_has_cost_a_quarter_of_the_free_space(void **state)
+{
+    struct fixture *f = with_waiting_compaction(state);
+
+    assert_int_equal(cuts_with_space(f, DISK / 5 * 4, DISK), 1);
+    assert_int_equal(cuts_with_space(f, DISK / 3 * 2, DISK), 0);
+    assert_in_range(replica_of(f, A)->store->segments.size, 0, 8 * LARGE);
+}
+
+static void test_compaction_does_not_wait_on_a_nearly_full_disk(void **state)
+{
+    struct fixture *f = with_waiting_compaction(state);
+
+    assert_int_equal(cuts_with_space(f, DISK, UINT64_C(9) * DISK), 0);
+}
+
+static void test_a_cut_outlives_the_lost_places_of_another(void **state)
+{
+    CLEANUP(mem_freep) uint8_t *large = mem_alloc(LARGE);
+    struct fixture *f = with_waiting_compaction(state);
+    const struct cuts *cuts = &replica_of(f, A)->cuts;
+    uint64_t id;
+
+    put_many(f, 8, bytes_of(large, LARGE));
+    assert_int_equal(step(f, CUT_BEGIN).state, CUT_KEPT);
+    put_many(f, 8, text("small"));
+    id = cuts->at[1]->id;
+    assert_int_equal(cuts_with_space(f, DISK / 3 * 2, DISK), 1);
+    assert_int_equal(cuts->at[0]->id, id);
+    assert_int_not_equal(reports_waiting_bytes(&cuts->at[0]->reports), 0);
+}
+
 static void test_a_loop_without_room_for_reports_ends_its_part_and_goes_on_writing(void **state)
 {
     struct fixture *f = with_waiting_reports(state, 6);
@@ -543,6 +595,9 @@ int main(void)
         TEST(test_a_former_state_that_cannot_be_read_ends_the_loops_part),
         TEST(test_compaction_waits_for_former_states_that_take_no_memory),
         TEST(test_compaction_does_not_wait_for_ever),
+        TEST(test_a_cut_ends_when_its_wait_has_cost_a_quarter_of_the_free_space),
+        TEST(test_compaction_does_not_wait_on_a_nearly_full_disk),
+        TEST(test_a_cut_outlives_the_lost_places_of_another),
         TEST(test_a_loop_without_room_for_reports_ends_its_part_and_goes_on_writing),
         TEST(test_a_lost_answer_can_be_fetched_again_but_no_older_one),
         TEST(test_the_cuts_of_dead_backups_make_room_and_end),
