@@ -205,6 +205,11 @@ bool former_choice_add(struct former_choice *choice, const struct former_homes *
     return true;
 }
 
+bool former_lacks_home(const struct former *best, const struct former_homes *homes)
+{
+    return best->is_pending && !map_get(&homes->by_id, map_key(best->home));
+}
+
 struct former_state former_outcome(const struct former *best, const struct former_homes *homes)
 {
     const struct home *home = best->is_pending ? map_get(&homes->by_id, map_key(best->home)) : NULL;

@@ -81,5 +81,8 @@ struct former_choice {
 /* Add them in the order of their arrival. Returns true if this one is the best so far. */
 bool former_choice_add(struct former_choice *choice, const struct former_homes *homes,
                        const struct former *former);
+/* The owners report the home of every intent that was pending at the cut, even an absent one. If
+ * this is true nevertheless, the register's outcome is unknown, and the cut is lost. */
+bool former_lacks_home(const struct former *best, const struct former_homes *homes);
 /* Returns the register's state at the cut, from the best former state. */
 struct former_state former_outcome(const struct former *best, const struct former_homes *homes);

@@ -217,6 +217,10 @@ static void end_backup(struct sim_cluster *cluster, struct cut_client *client)
             broken(cluster, "no owner has reported a register that was asked for by name");
             return;
         }
+        if (former_lacks_home(&best, &client->homes)) {
+            broken(cluster, "no owner has reported the home of a pending change");
+            return;
+        }
         state = former_outcome(&best, &client->homes);
         *saved = (struct saved_register){.has_value = state.has_value, .version = state.version};
         if (state.has_value && !history_value_decode(state.value, &saved->value))

@@ -355,22 +355,28 @@ static void test_a_large_state_is_spilled_once_and_counts_for_each_owner(void **
     }
 }
 
+enum { IS_PENDING = 1, IS_HOME = 2, HOME = 7, TOKEN = 8 };
+
+static void append_pending(struct buffer *formers)
+{
+    for (uint64_t member = 1; member <= 2; member++) {
+        append_head(formers, IS_PENDING, member, ann(), 4);
+        append_state(formers, "before", 4);
+        buffer_append_u64(formers, HOME);
+        buffer_append_u64(formers, TOKEN);
+        append_state(formers, "after", 5);
+    }
+}
+
 static void test_a_pending_change_counts_if_its_home_has_the_decision(void **state)
 {
-    enum { IS_PENDING = 1, IS_HOME = 2, HOME = 7, TOKEN = 8 };
     struct scene scene;
 
     for (uint64_t decided = TOKEN; decided <= TOKEN + 1; decided++) {
         CLEANUP(buffer_fini) struct buffer formers = {0};
 
         begin_scene(*state, false, &scene);
-        for (uint64_t member = 1; member <= 2; member++) {
-            append_head(&formers, IS_PENDING, member, ann(), 4);
-            append_state(&formers, "before", 4);
-            buffer_append_u64(&formers, HOME);
-            buffer_append_u64(&formers, TOKEN);
-            append_state(&formers, "after", 5);
-        }
+        append_pending(&formers);
         append_head(&formers, IS_HOME, 1, bytes_of(nullptr, 0), 1);
         append_state(&formers, nullptr, 0);
         buffer_append_u64(&formers, HOME);
@@ -379,8 +385,23 @@ static void test_a_pending_change_counts_if_its_home_has_the_decision(void **sta
         assert_true(reports_add(&scene.reports, buffer_bytes(&formers)));
         reports_close(&scene.reports);
         apply(&scene, reports_patch_open);
+        assert_false(scene.reports.lacks_answer);
         end_scene(&scene, false, decided == TOKEN ? "after" : "before", decided == TOKEN ? 5 : 4);
     }
+}
+
+static void test_a_pending_change_needs_a_report_of_its_home(void **state)
+{
+    CLEANUP(buffer_fini) struct buffer formers = {0};
+    struct scene scene;
+
+    begin_scene(*state, false, &scene);
+    append_pending(&formers);
+    assert_true(reports_add(&scene.reports, buffer_bytes(&formers)));
+    reports_close(&scene.reports);
+    apply(&scene, reports_patch_open);
+    assert_true(scene.reports.lacks_answer);
+    end_scene(&scene, false, "before", 4);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_dir, remove_dir)
@@ -395,6 +416,7 @@ int main(void)
         TEST(test_a_late_report_opens_no_register),
         TEST(test_a_large_state_is_spilled_once_and_counts_for_each_owner),
         TEST(test_a_pending_change_counts_if_its_home_has_the_decision),
+        TEST(test_a_pending_change_needs_a_report_of_its_home),
     };
 
     if (hash_start() < 0)

@@ -263,12 +263,13 @@ static bool ask_for(struct tallying *tallying, const struct tally *tally)
 }
 
 /* An owner may keep an expired value for a while, but a backup must not. */
-static struct patch_register outcome_of(const struct reports *reports, const struct tally *tally)
+static struct patch_register outcome_of(struct reports *reports, const struct tally *tally)
 {
     const struct former best = former_of(buffer_bytes(&tally->best));
     const struct former_state state = former_outcome(&best, &reports->homes);
     struct patch_register decided = {.name = name_of(tally), .state.version = state.version};
 
+    reports->lacks_answer |= former_lacks_home(&best, &reports->homes);
     if (state.has_value && (state.expires_ms == 0 || state.expires_ms > reports->info->begun_ms)) {
         decided.state.exists = true;
         decided.state.value = shoal_view(state.value.data, state.value.size);
