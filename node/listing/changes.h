@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The method `changes`, by which a backup finds and reads changed keys
- * (proto/tool/backup/README.md has the reasoning). Each request asks the owners of one
- * partition (gather.h), for plain keys and registers alike. It either compares ranges of the ring
- * with the client's sums of hashes, which needs only the index, or reads their records.
+ * (proto/tool/backup/README.md has the reasoning). A request either compares ranges of the ring
+ * with the client's sums of hashes, which needs only the index, or reads their records. It asks the
+ * owners of a partition (gather.h), for plain keys and registers alike. A comparison may span
+ * partitions, whose owners are then asked side by side.
  *
  *     changes_page.c    in the client's loop: checks the request, and makes the answer
  *     changes_merge.c   joins the owners' answers
@@ -18,6 +19,8 @@ enum {
     CHANGES_RECORDS_MAX = BUDGET_RECORDS_MAX, /* in one owner's answer */
     CHANGES_HEAD_SIZE = 12, /* An answer begins with its last position (u64) and pause_ms (u32). */
 };
+
+struct changes_page;
 
 struct changes_query {
     int32_t r;
@@ -54,7 +57,9 @@ static inline size_t changes_range_count(const struct changes_query *query)
 /* Replaces the content of `bytes`. */
 void changes_query_encode(const struct changes_query *query, struct buffer *bytes);
 MUST_CHECK bool changes_query_decode(struct bytes bytes, struct changes_query *ret_query);
-/* Whether the ranges and sums are well-formed, and lie in one partition. */
+/* Whether the ranges and sums are well-formed, and no range crosses the end of a partition. */
+bool changes_query_is_valid(const struct changes_query *query, unsigned partitions);
+/* Whether it is valid, and all its ranges lie in the same partition. */
 bool changes_query_fits(const struct changes_query *query, unsigned partitions);
 bool changes_query_wants(const struct changes_query *query, struct bytes bucket);
 /* Returns the index of the first range that does not end before the position. */
@@ -68,7 +73,10 @@ struct bytes changes_body(struct bytes answer);
 
 void changes_page_begin(struct listing *listing, struct page *page,
                         const struct rpc_request *request);
+/* Keeps the reply for one partition of several. Returns true if it was the last reply. */
+MUST_CHECK bool changes_page_store(struct page *page, unsigned target, const struct message *reply);
 void changes_page_take(struct listing *listing, struct page *page, const struct message *reply);
+void changes_page_free(struct changes_page *changes);
 
 /* Decodes a question that this node has encoded. */
 struct changes_query changes_query_of(struct bytes question);

@@ -12,9 +12,23 @@
  * one. */
 enum { RECORDS_PER_MOVE = 2 };
 
+/* For a limited token, the owners may have to read what they compare. */
+enum { LIMITED_SPAN_MAX = 4 };
+
+/* The ranges of one partition in a comparison that spans several. */
+struct side {
+    struct call *call;
+    size_t first, count; /* as indexes of the request's ranges */
+    size_t compared;     /* how many of them the owners have answered */
+};
+
 struct changes_page {
     struct changes_query query; /* points into `question` */
     bool allows_large;
+    unsigned side_count, sides_awaited; /* 0 if the request is about one partition */
+    struct side sides[CHANGES_SPAN_MAX];
+    uint32_t pause_ms;                   /* the longest that a side has asked for */
+    uint8_t differs[CHANGES_RANGES_MAX]; /* the sides' answers, by range */
     uint8_t question[];
 };
 
@@ -77,14 +91,51 @@ bool listing_allows_changes(struct listing *listing, struct client *client,
     return true;
 }
 
-static void ask_owners(struct listing *listing, struct page *page)
+static struct call *ask_partition(struct listing *listing, struct page *page,
+                                  const struct changes_query *query, unsigned target)
 {
     struct message message = {.kind = MESSAGE_FIND_CHANGES};
 
-    changes_query_encode(&page->changes->query, &listing->env->scratch);
+    changes_query_encode(query, &listing->env->scratch);
     message.payload = buffer_bytes(&listing->env->scratch);
-    page->call = page_hop(listing, (struct call_for){CALL_LIST_PAGE, page, 0}, &message);
-    if (!page->call)
+    page->query.first = bytes_load64(query->ranges.data);
+    return page_hop(listing, (struct call_for){CALL_LIST_PAGE, page, target}, &message);
+}
+
+/* Asks about the first few partitions at once, so that distant owners cost one round trip. */
+static void ask_side_by_side(struct listing *listing, struct page *page)
+{
+    struct changes_page *changes = page->changes;
+    const struct changes_query *all = &changes->query;
+    const unsigned max = all->limited ? LIMITED_SPAN_MAX : CHANGES_SPAN_MAX;
+
+    for (size_t first = 0; first < changes_range_count(all) && changes->side_count < max;) {
+        const size_t count =
+            changes_next_partition(all->ranges, first, listing->env->config.partitions) - first;
+        struct changes_query query = *all;
+        struct call *call;
+
+        query.ranges =
+            bytes_of(all->ranges.data + first * CHANGES_RANGE_SIZE, count * CHANGES_RANGE_SIZE);
+        query.sums = bytes_of(all->sums.data + first * 8, count * 8);
+        call = ask_partition(listing, page, &query, 1 + changes->side_count);
+        if (!call)
+            break;
+        changes->sides[changes->side_count++] = (struct side){call, first, count, 0};
+        first += count;
+    }
+    changes->sides_awaited = changes->side_count;
+}
+
+static void ask_owners(struct listing *listing, struct page *page)
+{
+    const struct changes_query *query = &page->changes->query;
+
+    if (changes_query_fits(query, listing->env->config.partitions))
+        page->call = ask_partition(listing, page, query, 0);
+    else
+        ask_side_by_side(listing, page);
+    if (!page->call && page->changes->side_count == 0)
         page_finish(listing, page);
 }
 
@@ -115,18 +166,21 @@ void changes_page_begin(struct listing *listing, struct page *page,
                         const struct rpc_request *request)
 {
     const struct auth_token *token = &page->token;
+    const unsigned partitions = listing->env->config.partitions;
     struct changes_query query = {.r = page->query.r, .limited = token->prefix_count > 0};
     CLEANUP(buffer_fini) struct buffer names = {0};
     struct asker asker = {0};
     uint8_t *at;
 
     if (!read_parameter(request->value, &names, &query, &asker) ||
-        !changes_query_fits(&query, listing->env->config.partitions) ||
+        !(query.sums.size > 0 ? changes_query_is_valid(&query, partitions)
+                              : changes_query_fits(&query, partitions)) ||
         request->options.set & (RPC_OPTION_PREFIX | RPC_OPTION_CURSOR | RPC_OPTION_LIMIT)) {
         (void)rpc_refuse(
             &page->failure, RPC_BAD_REQUEST,
             "changes takes [buckets, ranges, sums, large], with at most %d buckets and "
-            "1 to %d ascending ranges of one partition; its only options are `r`, "
+            "1 to %d ascending ranges, each within a partition, and all in the same one unless "
+            "there are sums; its only options are `r`, "
             "`consistency` and `timeout_ms`",
             CHANGES_BUCKETS_MAX, CHANGES_RANGES_MAX);
         page_finish(listing, page);
@@ -144,7 +198,6 @@ void changes_page_begin(struct listing *listing, struct page *page,
     query.key_prefix = bytes_copy_to(&at, query.key_prefix);
     page->changes->query = query;
     page->changes->allows_large = asker.allows_large;
-    page->query.first = bytes_load64(query.ranges.data);
     if (knows_groups(listing, page, asker.grouped))
         ask_owners(listing, page);
     else
@@ -303,9 +356,49 @@ static bool prepare_damage_query(struct changes_page *changes, const struct rpc_
     return true;
 }
 
+bool changes_page_store(struct page *page, unsigned target, const struct message *reply)
+{
+    struct changes_page *changes = page->changes;
+    struct side *side = &changes->sides[target - 1];
+
+    assert(target <= changes->side_count && side->call);
+    side->call = NULL;
+    if (reply->outcome == MESSAGE_DONE) {
+        const struct bytes differs = changes_body(reply->payload);
+
+        assert(differs.size > 0 && differs.size <= side->count);
+        memcpy(changes->differs + side->first, differs.data, differs.size);
+        changes->pause_ms = MAX(changes->pause_ms, bytes_load32(reply->payload.data + 8));
+        side->compared = differs.size;
+    } else if (target == 1) {
+        page_take_refusal(page, reply);
+    }
+    return --changes->sides_awaited == 0;
+}
+
+/* The answer ends before the first range that its owners have not compared. If they have failed,
+ * the client learns why from its next request, which begins there. */
+static void join_sides(struct listing *listing, struct page *page)
+{
+    const struct changes_page *changes = page->changes;
+    CLEANUP(buffer_fini) struct buffer answer = {0};
+    size_t compared = 0;
+
+    for (unsigned i = 0; i < changes->side_count && changes->sides[i].first == compared; i++)
+        compared += changes->sides[i].compared;
+    if (compared == 0)
+        return;
+    buffer_append_u64(&answer, 0); /* a comparison has no last position */
+    buffer_append_u32(&answer, changes->pause_ms);
+    buffer_append(&answer, changes->differs, compared);
+    pack_result(listing, page, buffer_bytes(&answer));
+}
+
 void changes_page_take(struct listing *listing, struct page *page, const struct message *reply)
 {
-    if (reply->outcome == MESSAGE_DONE) {
+    if (page->changes->side_count > 0) {
+        join_sides(listing, page);
+    } else if (reply->outcome == MESSAGE_DONE) {
         pack_result(listing, page, reply->payload);
     } else {
         page_take_refusal(page, reply);
@@ -315,4 +408,12 @@ void changes_page_take(struct listing *listing, struct page *page, const struct 
         }
     }
     page_finish(listing, page);
+}
+
+void changes_page_free(struct changes_page *changes)
+{
+    for (unsigned i = 0; changes && i < changes->side_count; i++)
+        if (changes->sides[i].call)
+            call_abandon(changes->sides[i].call);
+    mem_free(changes);
 }

@@ -47,7 +47,7 @@ bool changes_query_decode(struct bytes bytes, struct changes_query *ret_query)
            ret_query->names.size <= (size_t)CHANGES_BUCKETS_MAX * (1 + BUCKET_SIZE_MAX);
 }
 
-bool changes_query_fits(const struct changes_query *query, unsigned partitions)
+bool changes_query_is_valid(const struct changes_query *query, unsigned partitions)
 {
     const size_t count = changes_range_count(query);
     struct changes_range before;
@@ -58,11 +58,18 @@ bool changes_query_fits(const struct changes_query *query, unsigned partitions)
     for (size_t i = 0; i < count; i++) {
         const struct changes_range range = changes_range_at(query->ranges, i);
 
-        if (range.first > range.last || (i > 0 && range.first <= before.last))
+        if (range.first > range.last || (i > 0 && range.first <= before.last) ||
+            range.last > (range.first | UINT64_MAX / partitions))
             return false;
         before = range;
     }
-    return before.last <= (bytes_load64(query->ranges.data) | UINT64_MAX / partitions);
+    return true;
+}
+
+bool changes_query_fits(const struct changes_query *query, unsigned partitions)
+{
+    return changes_query_is_valid(query, partitions) &&
+           changes_next_partition(query->ranges, 0, partitions) == changes_range_count(query);
 }
 
 bool changes_query_wants(const struct changes_query *query, struct bytes bucket)

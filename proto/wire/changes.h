@@ -10,6 +10,7 @@ enum {
     CHANGES_BUCKETS_MAX = 64,
     CHANGES_RANGES_MAX = 1024,
     CHANGES_RANGE_SIZE = 16,
+    CHANGES_SPAN_MAX = 32,        /* the most partitions that a node compares for one request */
     CHANGES_LARGE_SIZE = 4 << 20, /* a larger key comes only if the request allows it */
 };
 
@@ -33,6 +34,18 @@ static inline struct changes_range changes_range_at(struct bytes ranges, size_t 
     const uint8_t *at = ranges.data + index * CHANGES_RANGE_SIZE;
 
     return (struct changes_range){bytes_load64(at), bytes_load64(at + 8)};
+}
+
+/* Returns the index of the first range after `index` that begins in a later partition, or else the
+ * number of ranges. */
+static inline size_t changes_next_partition(struct bytes ranges, size_t index, unsigned partitions)
+{
+    const uint64_t last = changes_range_at(ranges, index).first | UINT64_MAX / partitions;
+
+    while (index < ranges.size / CHANGES_RANGE_SIZE &&
+           changes_range_at(ranges, index).first <= last)
+        index++;
+    return index;
 }
 
 static inline void changes_range_append(struct buffer *ranges, struct changes_range range)

@@ -199,6 +199,34 @@ def test_a_limited_token_learns_nothing_of_other_buckets(cluster):
         refused('bad_request', 'changes takes', a.call, 'changes', [[], wholes[0], b'', False, 0, prefix])
 
 
+def test_a_comparison_may_span_partitions(cluster):
+    def differs(client, ranges):
+        return client.call('changes', [[], b''.join(ranges), bytes(8 * len(ranges)), False])['differs']
+
+    (a,), tokens = start_with_tokens(cluster, 'a', partitions=64, loops=2)
+    halves = [struct.pack('<QQ', i << 57, (i + 1 << 57) - 1) for i in range(128)]
+    call_all(a, [('put', 'carts.a', f'k{i}', 'v') for i in range(100)])
+    alone = b''.join(differs(a, [half]) for half in halves)
+    assert set(alone[:64]) == {0, 1}
+    assert differs(a, halves) == alone[:64] and differs(a, halves[1::3]) == alone[1::3][:32]
+    with tokens.connect(a, 'app') as client:
+        assert differs(client, halves) == alone[:8]
+    crossing = struct.pack('<QQ', 1 << 57, 1 << 58)
+    refused('bad_request', 'each within a partition', differs, a, [halves[0], crossing])
+
+
+def test_a_comparison_ends_where_the_owners_of_one_partition_end(cluster):
+    (a,), tokens = start_with_tokens(cluster, 'a', partitions=16)
+    keys = (key for key in map(str, range(1000)) if a.call('locate', 'carts.a', key)['partition'] == 0)
+    for _ in range(8):  # For a limited token, the owner reads these, and stops after a portion.
+        a.call('put', 'carts.a', next(keys), bytes(1 << 19))
+    ranges = b''.join(struct.pack('<QQ', i << 54, (i + 1 << 54) - 1) for i in range(128))
+    with tokens.connect(a, 'app') as client:
+        for count in 64, 128:  # one partition, and two
+            answer = client.call('changes', [[], ranges[:16 * count], bytes(8 * count), False])
+            assert len(answer['differs']) < 64
+
+
 def test_a_damaged_key_is_named_and_the_rest_is_saved(cluster):
     nodes = a, b, c = cluster.start(segment_bytes='1 MiB', partitions=16)
     fill_for_damage(a)
