@@ -17,6 +17,8 @@ enum { CUT_OFF_US = 10 * 1000 * 1000 };
 
 enum { SHORT_GET_MS = 1000 }; /* the timeout of a get once another has failed for good */
 
+enum { BUSY_PAUSE_MS = 10 }; /* owners that ask for such a pause get narrower comparisons */
+
 struct worker {
     struct diff *diff; /* NULL while the worker has no part */
     bool asking;
@@ -273,6 +275,7 @@ static bool find_part(struct run *run, struct worker *worker)
         worker->diff->number = number;
         worker->diff->partitions = run->manifest.info.partitions;
         worker->diff->limited = run->limited;
+        worker->diff->spans = run->cut.has_regions && cutting_settles(run);
         worker->diff->rechecks = run->rechecks;
         if (!after_step(run, worker, diff_begin(worker->diff, &run->manifest.parts[number])))
             return false;
@@ -285,7 +288,8 @@ static bool ask(struct run *run, struct worker *worker, unsigned tag)
     const struct backup_scope *scope = &run->manifest.info.scope;
     const unsigned grouped = run->manifest.info.grouped_count;
     const char *prefix = run->tool->arguments.prefix;
-    const struct diff_question question = diff_question(worker->diff);
+    const struct diff_question question =
+        diff_ask(worker->diff, run->span_was_refused ? 1 : 1U << run->span_bits);
     struct shoal_options options = run->tool->arguments.options;
     CLEANUP(buffer_fini) struct buffer packed = {0};
     int r;
@@ -338,6 +342,18 @@ static bool take_records(struct run *run, struct worker *worker, uint64_t last,
     return after_step(run, worker, diff_take_records(worker->diff, last, records));
 }
 
+/* Comparisons span more partitions while the owners find them easy. If one ends early, the work on
+ * its later partitions was in vain. */
+static bool take_comparison(struct run *run, struct worker *worker, struct bytes differs,
+                            uint64_t pause_ms)
+{
+    if (pause_ms >= BUSY_PAUSE_MS || differs.size < worker->diff->question.sums.size / 8)
+        run->span_bits -= run->span_bits > 0;
+    else if (worker->diff->question.span >> run->span_bits)
+        run->span_bits += 1U << run->span_bits < CHANGES_SPAN_MAX;
+    return after_step(run, worker, diff_take_comparison(worker->diff, differs));
+}
+
 static bool take_reply(struct run *run, struct worker *worker, const struct shoal_reply *reply)
 {
     enum { DIFFERS, LAST, RECORDS, LARGE, PAUSE, PREFIXES, LAYOUT };
@@ -358,6 +374,11 @@ static bool take_reply(struct run *run, struct worker *worker, const struct shoa
         worker->failing_us = 0;
         return true;
     }
+    if (reply->failed && worker->diff->question.span > 1 &&
+        strcmp(reply->code, "bad_request") == 0) {
+        run->span_was_refused = true;
+        return true;
+    }
     if (!run_check_reply(run, 0, reply))
         return false;
     if (!wanted_read(&result, keys, ARRAY_SIZE(keys)) ||
@@ -371,8 +392,7 @@ static bool take_reply(struct run *run, struct worker *worker, const struct shoa
     worker->due_us = shoal_now_us() + MIN(keys[PAUSE].value.number, (uint64_t)PAUSE_MS_MAX) * 1000;
     worker->wants_large = keys[LARGE].value.number != 0;
     if (keys[DIFFERS].found)
-        return after_step(run, worker,
-                          diff_take_comparison(worker->diff, keys[DIFFERS].value.bytes));
+        return take_comparison(run, worker, keys[DIFFERS].value.bytes, keys[PAUSE].value.number);
     if (!keys[LAST].found)
         return true;
     return take_records(run, worker, keys[LAST].value.number, keys[RECORDS].value.bytes);

@@ -7,17 +7,24 @@ enum { WIDE = 16, WINDOW_ITEMS = WIDE * CHANGES_RANGES_MAX };
 
 /* Returns how many known items one range spans at the current level, or 0 if the ranges are to be
  * read instead of compared. For a limited token the nodes read each range that differs, so wide
- * ranges would cost more than they save. */
+ * ranges would cost more than they save. Without known items, a comparison pays only if it can
+ * find many partitions empty at once. */
 static unsigned width_of(const struct diff *diff)
 {
     static const unsigned widths[2][3] = {{WIDE, 1, 0}, {4, 0, 0}};
+    const bool pays = diff->known_count > 0 || (diff->spans && diff->level == 0);
 
-    return diff->known_count == 0 || diff->rechecks ? 0 : widths[diff->limited][diff->level];
+    return !pays || diff->rechecks ? 0 : widths[diff->limited][diff->level];
 }
 
 static size_t range_count(const struct buffer *ranges)
 {
     return ranges->size / CHANGES_RANGE_SIZE;
+}
+
+static uint64_t partition_last(const struct diff *diff, uint64_t position)
+{
+    return position | UINT64_MAX / diff->partitions;
 }
 
 /* --- the result --- */
@@ -127,10 +134,10 @@ static void make_ranges(struct diff *diff)
     buffer_clear(&diff->differing);
 }
 
-/* A window lies within one partition, because one set of owners must answer for it. */
+/* Each range lies within one partition, because one set of owners must answer for it. */
 static bool begin_window(struct diff *diff, uint64_t first)
 {
-    diff->last = first | UINT64_MAX / diff->partitions;
+    diff->last = diff->spans ? part_last(diff->number) : partition_last(diff, first);
     diff->known_count = diff->passed = diff->level = 0;
     for (; diff->ahead && diff->ahead->position <= diff->last;
          diff->ahead = stack_next(&diff->earlier)) {
@@ -141,6 +148,8 @@ static bool begin_window(struct diff *diff, uint64_t first)
         if (!diff->ahead->gone)
             diff->known[diff->known_count++] = *diff->ahead;
     }
+    for (uint64_t last; (last = partition_last(diff, first)) < diff->last; first = last + 1)
+        changes_range_append(&diff->differing, (struct changes_range){first, last});
     changes_range_append(&diff->differing, (struct changes_range){first, diff->last});
     make_ranges(diff);
     return !diff->earlier.failed;
@@ -182,17 +191,23 @@ bool diff_begin(struct diff *diff, const struct part *earlier)
     return begin_window(diff, part_first(diff->number));
 }
 
-struct diff_question diff_question(const struct diff *diff)
+struct diff_question diff_ask(struct diff *diff, unsigned span_max)
 {
-    const size_t count =
+    const bool compares = diff->sums.size > 0;
+    const size_t count_max =
         MIN(range_count(&diff->ranges) - diff->answered, (size_t)CHANGES_RANGES_MAX);
     struct diff_question question = {
         .ranges = bytes_of(diff->ranges.data + diff->answered * CHANGES_RANGE_SIZE,
-                           count * CHANGES_RANGE_SIZE)};
+                           count_max * CHANGES_RANGE_SIZE)};
+    size_t count = 0;
 
-    assert(!diff->ended && count > 0);
-    if (diff->sums.size > 0)
+    assert(!diff->ended && count_max > 0 && span_max > 0);
+    for (; count < count_max && question.span < (compares ? span_max : 1); question.span++)
+        count = changes_next_partition(question.ranges, count, diff->partitions);
+    question.ranges.size = count * CHANGES_RANGE_SIZE;
+    if (compares)
         question.sums = bytes_of(diff->sums.data + diff->answered * 8, count * 8);
+    diff->question = question;
     return question;
 }
 
@@ -205,7 +220,7 @@ static bool refuse_answer(struct diff *diff)
 
 bool diff_take_comparison(struct diff *diff, struct bytes differs)
 {
-    const struct diff_question question = diff_question(diff);
+    const struct diff_question question = diff->question;
     struct buffer *differing = &diff->differing;
 
     if (differs.size == 0 || differs.size > question.sums.size / 8)
@@ -215,7 +230,7 @@ bool diff_take_comparison(struct diff *diff, struct bytes differs)
 
         if (!differs.data[i])
             continue;
-        if (differing->size > 0 &&
+        if (differing->size > 0 && partition_last(diff, range.first - 1) >= range.first &&
             bytes_load64(differing->data + differing->size - 8) + 1 == range.first)
             bytes_store64(differing->data + differing->size - 8, range.last);
         else
@@ -276,7 +291,7 @@ static bool take_range(struct diff *diff, struct changes_range range, struct rea
 
 bool diff_take_records(struct diff *diff, uint64_t last, struct bytes records)
 {
-    const struct diff_question question = diff_question(diff);
+    const struct diff_question question = diff->question;
     struct reader reader = {.rest = records};
 
     if (question.sums.size > 0 || last < changes_range_at(question.ranges, 0).first)

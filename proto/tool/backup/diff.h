@@ -15,6 +15,7 @@ struct diff_question {
     /* The expected sum of hashes for each range. If it is empty, the nodes return the ranges'
      * records instead of comparing them. */
     struct bytes sums;
+    unsigned span; /* in how many partitions the ranges lie */
 };
 
 /* The caller sets the members from `dir` to `rechecks`, and zeroes the rest. */
@@ -23,6 +24,7 @@ struct diff {
     unsigned number;     /* the number of the part */
     unsigned partitions; /* how many partitions the ring has */
     bool limited;        /* the token is for some buckets only */
+    bool spans;          /* A window may span partitions, so that a comparison can, too. */
     /* If set, the diff reads all keys instead of comparing hashes, and stores those that differ.
      * This is needed after a backup by a release before 0.5. There, a key that a wrong clock made
      * seem expired was saved without its value, but under the hash of the whole record. */
@@ -44,12 +46,14 @@ struct diff {
     unsigned known_count, passed;
     unsigned level;
     struct buffer ranges, sums, differing;
-    size_t answered; /* how many of `ranges` the nodes have answered */
+    size_t answered;               /* how many of `ranges` the nodes have answered */
+    struct diff_question question; /* the last one; points into `ranges` and `sums` */
 };
 
 /* If one of the next functions returns false, backup_dir_error says why. */
 MUST_CHECK bool diff_begin(struct diff *diff, const struct part *earlier);
-struct diff_question diff_question(const struct diff *diff);
+/* A comparison spans at most `span_max` partitions, and a read only one. */
+struct diff_question diff_ask(struct diff *diff, unsigned span_max);
 MUST_CHECK bool diff_take_comparison(struct diff *diff, struct bytes differs);
 MUST_CHECK bool diff_take_records(struct diff *diff, uint64_t last, struct bytes records);
 void diff_fini(struct diff *diff);

@@ -39,6 +39,9 @@ struct run {
     struct cutting cut;
     unsigned owner_count;      /* of each key in this region */
     uint64_t cut_off_until_us; /* until then, the pass tries no get */
+    /* A comparison may span 1 << span_bits partitions, unless a node of 0.15 has refused that. */
+    unsigned span_bits;
+    bool span_was_refused;
     uint64_t gets;
     unsigned marks; /* bits of enum backup_mark */
 

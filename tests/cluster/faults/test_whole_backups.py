@@ -275,6 +275,54 @@ def test_a_region_that_is_cut_off_marks_registers_without_transactions_but_no_pl
             assert taken['may_lack_registers'] and not taken['may_be_torn'] and taken['keys'] == 1
 
 
+def test_other_regions_get_few_requests_if_little_differs(cluster):
+    def count_far_requests():
+        far = [params for params in proxy.heard('changes') if params[-1].get('consistency') == 'quorum']
+        proxy.requests.clear()
+        return len(far)
+
+    def change(keys):
+        call_all(eu, [('put', 'carts', str(key), os.urandom(8), {'consistency': 'all'}) for key in keys])
+
+    def change_at_the_cut(result):
+        if answers(proxy, result, BEGIN):
+            proxy.edit = None
+            change(range(990, 1010))
+            call_all(eu, [('delete', 'carts', str(key), {'consistency': 'all'}) for key in range(20)])
+
+    with delaying(cluster, 1) as wan:
+        (eu, *_), _ = wan.form('eu', 'us', partitions=512)
+        change(range(1000))
+        eu.call('register_commit', transfer(keys=['ann', 'bob']))
+        proxy, backups = through_proxy(cluster, eu)
+        for _ in 'full', 'incremental':
+            assert backups.take()['one_moment'] and 16 <= count_far_requests() <= 64
+        assert shoal('export', 'bank', '--node', proxy.address, '--no-route').returncode == 0
+        assert 16 <= count_far_requests() <= 64
+        proxy.edit = change_at_the_cut
+        taken = backups.take()
+        assert taken['keys'] == 992 and backups.keys(taken['number']) == exported(eu)
+
+
+def test_a_node_that_refuses_to_compare_many_partitions_is_asked_about_one(cluster):
+    class AsBefore(dict):
+        def get(self, method):
+            if method == 'changes':
+                ranges = proxy.requests[-1][1][0][1]
+                if ranges[7] >> 2 != ranges[-1] >> 2:
+                    refusals.append(ranges)
+                    return ['bad_request', 'as in 0.15', {}]
+            return None
+
+    with delaying(cluster, 1) as wan:
+        (eu, *_), _ = wan.form('eu', 'us', partitions=64)
+        call_all(eu, [('register_put', 'locks', str(key), 'me') for key in range(20)])
+        proxy, backups = through_proxy(cluster, eu)
+        proxy.faults, refusals = AsBefore(), []
+        taken = backups.take()
+        assert taken['one_moment'] and taken['keys'] == 20 and 1 <= len(refusals) <= 4
+
+
 def test_a_backup_takes_the_values_from_its_own_region(cluster):
     with delaying(cluster, 1) as wan:
         regions = (eu, *_), _ = wan.form('eu', 'us', partitions=16)
