@@ -340,7 +340,7 @@ def test_a_backup_takes_the_values_from_its_own_region(cluster):
 
 
 @pytest.mark.parametrize('step, state, cause', [
-    (BEGIN, MISSED, 'the nodes were too busy'),
+    (BEGIN, MISSED, 'the nodes were too busy, or had reached their limit of eight backups and exports'),
     (BEGIN, UNREACHED, 'too few owners'),
     (FINISH, LOST, 'nodes have restarted')])
 def test_a_failed_cut_is_reported_and_with_transactions_marked(cluster, step, state, cause):

@@ -24,6 +24,8 @@ enum {
 };
 
 static const char too_few_owners[] = "too few owners of registers have answered";
+static const char busy[] = /* the number is the nodes' CUTS_PER_KIND */
+    "the nodes were too busy, or had reached their limit of eight backups and exports at once";
 static const char moved[] = "partitions have moved";
 static const char lost[] =
     "too many nodes have restarted, partitions have moved, or writes have outrun the tool";
@@ -214,7 +216,7 @@ static const char *cause_of_failure(const struct cutting *cut)
 {
     if (cut->was_limited)
         return "the rate limit of its token has slowed it down";
-    return cut->state == CUT_UNREACHED ? too_few_owners : "the nodes were too busy";
+    return cut->state == CUT_UNREACHED ? too_few_owners : busy;
 }
 
 /* --- levels --- */
