@@ -71,6 +71,9 @@ const keys = Array.from({ length: 100 }, (_, index) => `k${index}`);
 await Promise.all(keys.flatMap((key) => [
   b.delete(key, { lww: true }), b.put(key, Buffer.alloc(4000), { lww: true })]));
 deepEqual((await b.getMany(keys)).filter(({ values }) => values.length === 0).length, 0);
+const rows = keys.map((key) => [key, Buffer.alloc(4000)]);
+await Promise.all([...keys.map((key) => b.delete(key, { lww: true })), b.putMany(rows, { lww: true })]);
+deepEqual((await b.getMany(keys)).filter(({ values }) => values.length === 0).length, 0);
 """
 
 MEMORY = """

@@ -37,8 +37,10 @@ function contains(value, test) {
   const waiting = [[value]];
   while (waiting.length > 0) {
     const item = waiting.pop();
-    if (item.toJSON === Buffer.prototype.toJSON) continue; // it has only bytes
-    if (typeof item.toJSON === 'function' && item.toJSON !== Date.prototype.toJSON) return true;
+    if (typeof item.toJSON === 'function') {
+      if (item.toJSON === Buffer.prototype.toJSON) continue; // it has only bytes
+      if (item.toJSON !== Date.prototype.toJSON) return true;
+    }
     if (Array.isArray(item)) {
       for (let index = 0; index < item.length; index++) {
         const element = item[index];

@@ -71,7 +71,9 @@ export class Batch {
   async #work(call, options) {
     const { method, resultOf, readsFirst } = this.#slice.call;
     const request = this.#request;
-    if (readsFirst && !this.hasContexts && !await request.isLww()) options = await this.#readContexts(call, options);
+    if (readsFirst && !this.hasContexts && !(request.knownLww ?? await request.isLww())) {
+      options = await this.#readContexts(call, options);
+    }
     if (this.#rows.length === 0) return;
     const answers = await call(method, options, this.#rows.map((row) => this.#elementOf(row)));
     const results = answers.map((answer) => answer.error ? undefined
