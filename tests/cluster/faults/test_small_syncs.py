@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Small synced writes to a growing log, on real file systems. On some, the node writes zeroes ahead of them."""
+"""Small synced writes to a growing log on real file systems. On some, the node writes zeroes ahead."""
 import contextlib
 import os
 import pathlib

@@ -155,6 +155,7 @@ static struct tally *find_tally(struct tallying *tallying, uint64_t position, st
         tally = tally->next;
     if (tally || !creates)
         return tally;
+    assert(name.data);
     tally = mem_alloc(sizeof(*tally) + name.size);
     tally->next = first;
     tally->position = position;
@@ -197,6 +198,7 @@ static void take_copy(struct tallying *tallying, uint64_t position, struct reade
     struct former former, original;
     struct copy copy;
 
+    assert(head.data);
     memcpy(&copy, head.data, sizeof(copy));
     former = (struct former){.member = copy.member,
                              .ballot = copy.ballot,
