@@ -3,8 +3,9 @@
 
 #include "node/store/private.h"
 
-/* Compaction waits so long at most, and until this part of the free space is used up. */
-enum { PATIENCE_MS = 30000, PATIENCE_SPACE_PART = 4 };
+/* Compaction waits so long at most, and until this part of the free space is used up. A nearly full
+ * disk needs its room back sooner, but a live backup still gets a moment to fetch. */
+enum { PATIENCE_MS = 30000, CRAMPED_PATIENCE_MS = 1000, PATIENCE_SPACE_PART = 4 };
 
 bool store_keep_place(struct store *store, const struct store_key *key,
                       struct store_place *ret_place)
@@ -68,8 +69,9 @@ bool store_places_delay_compaction(const struct store *store)
     for (unsigned i = 0; i < compaction->victims.count; i++)
         has_places |=
             store_segments_find(&store->segments, compaction->victims.at[i])->kept_places > 0;
-    return has_places && store->now_ms < compaction->copied_ms + PATIENCE_MS &&
-           store->free_bytes >= compaction->copied_free_bytes -
-                                    compaction->copied_free_bytes / PATIENCE_SPACE_PART &&
-           store_may_copy(store);
+    return has_places &&
+           store->now_ms < compaction->copied_ms +
+                               (store_may_copy(store) ? PATIENCE_MS : CRAMPED_PATIENCE_MS) &&
+           store->free_bytes >=
+               compaction->copied_free_bytes - compaction->copied_free_bytes / PATIENCE_SPACE_PART;
 }

@@ -12,7 +12,7 @@ struct store_place {
 };
 
 /* Finds the place of the key's record, and makes compaction wait before it gives up that segment.
- * It waits for half a minute at most, and only while the disk has room. Returns false if the record
+ * It waits for half a minute at most, and less if the disk is filling. Returns false if the record
  * is damaged. */
 MUST_CHECK bool store_keep_place(struct store *store, const struct store_key *key,
                                  struct store_place *ret_place);

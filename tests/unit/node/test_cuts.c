@@ -488,7 +488,7 @@ static void test_a_cut_ends_when_its_wait_has_cost_a_quarter_of_the_free_space(v
     assert_in_range(replica_of(f, A)->store->segments.size, 0, 8 * LARGE);
 }
 
-static void test_compaction_does_not_wait_on_a_nearly_full_disk(void **state)
+static void test_compaction_does_not_wait_long_on_a_nearly_full_disk(void **state)
 {
     struct fixture *f = with_waiting_compaction(state);
 
@@ -596,7 +596,7 @@ int main(void)
         TEST(test_compaction_waits_for_former_states_that_take_no_memory),
         TEST(test_compaction_does_not_wait_for_ever),
         TEST(test_a_cut_ends_when_its_wait_has_cost_a_quarter_of_the_free_space),
-        TEST(test_compaction_does_not_wait_on_a_nearly_full_disk),
+        TEST(test_compaction_does_not_wait_long_on_a_nearly_full_disk),
         TEST(test_a_cut_outlives_the_lost_places_of_another),
         TEST(test_a_loop_without_room_for_reports_ends_its_part_and_goes_on_writing),
         TEST(test_a_lost_answer_can_be_fetched_again_but_no_older_one),
