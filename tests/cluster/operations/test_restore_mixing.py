@@ -95,7 +95,11 @@ def test_an_interrupted_restore_and_a_new_copy_need_no_flag(cluster):
     backups.refuses('"copy" "a1": present', 'restore', *as_copy)
     commit(old, 'copy', new='1')
     backups.refuses('"copy" "new": present', 'restore', *as_copy, '--overwrite')
+    backups.refuses('"copy" "new": present', 'restore', *as_copy, '--prefix', 'a', '--exact', '--yes')
     assert backups.run('restore', *as_copy, '--exact', '--yes').returncode == 0
+    commit(old, 'copy', a2=None)
+    assert restored(old, backups.path, *as_copy, '--prefix', 'a') == {'added': 1, 'unchanged': 1}
+    assert restored(old, backups.path, '--bucket', 'b', '--as', 'part', '--prefix', 'a') == {'added': 2}
     backups.refuses(MIXES, 'restore', '--bucket', 'b', '--as', 'b')
 
 

@@ -23,7 +23,8 @@ struct mix {
     bool met_damage; /* The backup's files are damaged, so the examples may be wrong. */
 };
 
-/* The registers that the command selects, or all others in the buckets that the backup covers. */
+/* The registers that the command selects, or all others in the buckets that the backup covers.
+ * For a copy, the others are those of its own bucket. */
 enum side { SELECTED, OTHERS };
 
 struct comparison {
@@ -59,7 +60,7 @@ static bool is_copy(const struct invariants *invariants)
  * registers then awaits its own restore. Elsewhere, a transaction may have emptied it. */
 static bool fills_new_cluster(const struct invariants *invariants, const struct mix *mix)
 {
-    return !invariants->import->same_cluster && !mix->replaces;
+    return !invariants->import->same_cluster && !mix->replaces && !is_copy(invariants);
 }
 
 static bool is_on_side(const struct comparison *comparison, struct shoal_bytes bucket,
@@ -67,6 +68,9 @@ static bool is_on_side(const struct comparison *comparison, struct shoal_bytes b
 {
     const struct export_key names = {.bucket = bucket, .key = key};
 
+    if (is_copy(comparison->invariants) &&
+        !selection_has_bucket(&comparison->sweep.selection, &names))
+        return false;
     return selection_has_key(&comparison->sweep.selection, &names) ==
            (comparison->side == SELECTED);
 }
@@ -162,8 +166,9 @@ static bool compare_saved(struct comparison *comparison)
 static struct listing list_registers(const struct invariants *invariants, enum side side)
 {
     return (struct listing){.tool = invariants->import->tool,
-                            .bucket = side == SELECTED ? invariants->sweep->selection.target
-                                                       : shoal_view(NULL, 0),
+                            .bucket = side == SELECTED || is_copy(invariants)
+                                          ? invariants->sweep->selection.target
+                                          : shoal_view(NULL, 0),
                             .registers = true};
 }
 
@@ -287,11 +292,13 @@ static enum verdict judge(const struct invariants *invariants, struct mix *mix)
 
     if (good && !has_old(mix))
         return NO_MIX;
-    if (good && !is_mixed(mix) && !mix->met_damage && !is_copy(invariants)) {
-        if (lacks_buckets(invariants) &&
+    if (good && !is_mixed(mix) && !mix->met_damage) {
+        const struct selection *selection = &invariants->sweep->selection;
+
+        if (!is_copy(invariants) && lacks_buckets(invariants) &&
             (invariants->has_transactions || !fills_new_cluster(invariants, mix)))
             return LACKS_BUCKETS;
-        if (invariants->sweep->selection.bucket.size > 0)
+        if ((is_copy(invariants) ? selection->prefix : selection->bucket).size > 0)
             good = compare(invariants, OTHERS, mix);
     }
     if (mix->met_damage)
@@ -340,7 +347,8 @@ static const char *remedy_for(const struct invariants *invariants, enum verdict 
     if (verdict == DAMAGED)
         return "choose a backup that 'shoal backups --verify' finds intact";
     if (is_copy(invariants))
-        return "give --as a new name, or replace that bucket's keys with --exact";
+        return "give --as a new name, or replace that bucket's keys with --exact and without "
+               "--prefix";
     if (lacks_buckets(invariants))
         return "set ALL buckets back with --exact, from a backup of everything and with a token "
                "for all buckets";
@@ -394,7 +402,8 @@ bool invariants_allow(struct invariants *invariants)
         return false;
     invariants->token_is_limited =
         json_array_size(json_object_get(json_object_get(hello, "client"), "buckets")) > 0;
-    is_whole = is_copy(invariants) || (!arguments->bucket && !lacks_buckets(invariants));
+    is_whole =
+        is_copy(invariants) ? !arguments->prefix : !arguments->bucket && !lacks_buckets(invariants);
     if (is_whole && arguments->exact)
         return true;
     invariants->has_transactions = may_use_transactions(&(struct patience){0}, tool);
@@ -402,7 +411,7 @@ bool invariants_allow(struct invariants *invariants)
         return true;
     if (may_have_registers(invariants))
         return !refuses_mix(invariants);
-    invariants->is_postponed = !is_whole;
+    invariants->is_postponed = !is_whole && !is_copy(invariants);
     return true;
 }
 
