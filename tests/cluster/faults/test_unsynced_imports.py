@@ -74,8 +74,10 @@ def test_an_exact_restore_waits_for_keys_that_are_deleted_already(cluster, setti
     backups, kinds = cluster.directory / 'backups', ('plain', 'set', 'register')
     send(node, [('put', bucket, 'old', 'v', SYNCED) for bucket in kinds])
     tool(node, 'backup', backups)
-    send(node, [('put', 'plain', 'new', 'v', SYNCED), ('change', 'set', 'new', 'set', {'add': ['e']}, SYNCED),
-                ('register_put', 'register', 'new', 'v')])
+    # A node's loop syncs the file FORMAT for its first register. The later writes wait for that.
+    node.call('register_put', 'register', 'new', 'v')
+    send(node, [('put', 'plain', 'new', 'v', SYNCED),
+                ('change', 'set', 'new', 'set', {'add': ['e']}, SYNCED)])
     with hanging_syncs(nodes):
         node.call('delete', 'plain', 'new', UNSYNCED)
         node.call('delete', 'set', 'new', UNSYNCED)
