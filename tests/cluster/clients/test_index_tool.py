@@ -114,16 +114,6 @@ def test_queries_and_their_cursors(cluster):
     assert keys('''--where '{"status": "many"}' ''') == ''.join(str(9999 - n) for n in range(1100))
 
 
-def test_a_restore_says_when_indexes_must_be_declared_again(cluster):
-    (node,), (other,) = cluster.start('a'), cluster.start('b')
-    backups = cluster.directory / 'backups'
-    store(node, 'b', k={'n': 1})
-    tool(node, f'backup {backups}')
-    for target, flags, says in [(node, '', False), (node, '--bucket b --as c', True),
-                                (other, '--plan', False), (other, '', True)]:
-        assert ('shoal index' in tool(target, f'restore {backups} {flags}').stderr) == says, flags
-
-
 def test_mistakes_are_refused(cluster):
     node, = cluster.start('a')
     tool(node, 'index b n')

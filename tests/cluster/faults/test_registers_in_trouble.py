@@ -169,7 +169,9 @@ def test_an_export_rescues_undecided_registers_in_a_cluster_with_transactions(cl
         for name in names:
             a.call('register_put', *name, 'old')
         leave_undecided(nodes, disks, names)
+        assert tool(a, 'export').stdout.count('register_version') == 2 + len(names), 'a cut needs no room'
         proxy = Proxy(a, splits=True)
+        proxy.faults['cut'] = without_cuts(a).faults['cut']
         done = tool(proxy, 'export', '--no-route', '--r', 'all', '--retry-seconds', '0',
                     '--timeout-ms', '600', code=2)
         assert 'cannot be read now' in done.stderr and ': unsettled' in done.stderr, done

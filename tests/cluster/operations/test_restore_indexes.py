@@ -6,7 +6,9 @@ import pytest
 
 from harness import python_client
 from harness.backups import Backups
+from harness.c_programs import run_program
 from harness.cluster import SHOAL, TOOL_S, Node, environment, shoal
+from harness.old_programs import old_tool
 from harness.proxy import Proxy
 from harness.restoring import restored, send, started
 from harness.tokens import start_with_tokens
@@ -123,3 +125,17 @@ def test_only_a_restore_into_a_new_cluster_speaks_of_fencing_tokens(cluster, bac
     assert 'fencing' not in backups.run('restore').stderr
     for flags in [], ['--json']:
         assert 'reset the highest token' in Backups(cluster, new).run('restore', *flags).stderr
+
+
+@pytest.mark.upgrade
+def test_a_restore_says_when_a_backup_of_0_15_may_lack_indexes(cluster):
+    (node,), (other,) = started(cluster, 'a'), started(cluster, 'b')
+    node.call('put', 'b', 'k', 'v')
+    path = Backups(cluster, node).path
+    for program in old_tool(), SHOAL:
+        run_program(program, 'backup', path, '--node', node.address)
+        for target, flags, says in [(node, '', False), (node, '--bucket b --as c', True),
+                                    (other, '--plan', False), (other, '', True)]:
+            done = Backups(cluster, target).run('restore', *flags.split())
+            assert done.returncode == 0, done
+            assert ('shoal index' in done.stderr) == (says and program != SHOAL), flags

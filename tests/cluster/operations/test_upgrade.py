@@ -314,7 +314,8 @@ def test_the_jobs_that_need_all_members_work_at_a_node_of_either_release(cluster
                 for words in ('status --wait', 'repair --wait', f'index docs {node.name}',
                               f'group {node.name} /', f'backup {cluster.directory}/backups',
                               f'weight b={weight} --wait', 'compact --wait', 'follow docs --wait-ms 0'):
-                    run_program(old_tool(), *words.split(), '--node', node.address)
+                    marked = words.startswith('backup')  # The old tool takes no cut.
+                    run_program(old_tool(), *words.split(), '--node', node.address, code=3 if marked else 0)
                 assert len([*db.scan('docs', where={node.name: 7})]) == 1
     assert sum(int(value_at(nodes[1], f'a{number}', 'bank') or 0) for number in range(5)) == 0
     assert not errors_in_logs(nodes)
