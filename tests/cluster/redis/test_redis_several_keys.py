@@ -2,11 +2,14 @@
 """Commands with several keys are atomic, and a connection's commands keep their order across keys."""
 import concurrent.futures
 import itertools
+import json
 import threading
 from collections.abc import Callable
 from typing import Any
 
-from harness.cluster import Cluster, Node, wait_until, wait_voting
+from harness.backups import Backups
+from harness.changes import repeating
+from harness.cluster import Cluster, Node, shoal, wait_until, wait_voting
 from harness.proxy import Proxy
 from harness.redis_port import Connection, Error, Server, add_gateway, start
 from harness.tokens import start_with_tokens
@@ -346,3 +349,24 @@ def test_clients_with_different_tokens_or_databases_share_no_transaction(cluster
         send_behind([client], [['mset', f'busy{i}', i, f'own{i}', i]])
     assert [str(client.receive()).split()[0] for client in clients[3:]] == ['OK', 'OK', 'NOPERM']
     assert [clients[3]('get', name) for name in names_of(3, 'own')] == [b'0', None, None]
+
+
+def test_backups_beside_a_gateway_s_transactions_are_whole_and_unmarked(cluster: Cluster) -> None:
+    nodes, gateway = start(cluster)
+    backups, names, numbers = Backups(cluster, nodes[0]), names_of(5), itertools.count()
+    setter, piper = gateway.connect(), gateway.connect()
+
+    def set_all() -> None:
+        assert setter('mset', *pairs(names, next(numbers))) == 'OK'
+
+    def count_up() -> None:
+        assert not any(isinstance(answer, Error)
+                       for answer in piper.pipeline(*(['incr', name] for name in names_of(20, 'n'))))
+    set_all()
+    with repeating(set_all, count_up, pace_s=0):
+        for _ in range(3):
+            taken = backups.take()
+            assert taken['one_moment'] and not taken['may_be_torn'], taken
+            lines = shoal('export', 'redis', '--prefix', 'k', '--backup', backups.path).stdout.splitlines()
+            values = [str(key['values']) for key in map(json.loads, lines) if 'values' in key]
+            assert len(values) == len(names) and len(set(values)) == 1, lines
