@@ -8,6 +8,7 @@ services:
     extends: {file: container.yaml, service: tool}
     restart: unless-stopped
     stop_grace_period: 25s
+    environment: {SHOAL_UNDER_COMPOSE: "1"}   # accepts plain text; an image of 0.15 would refuse a flag
     healthcheck:   # node.yaml explains these times
       test: [CMD, shoal-health-check, gateway]
       interval: 2s
@@ -19,7 +20,7 @@ services:
       - -c
       - >-
         [ "$$SHOAL_TLS" != required ] || set -- --serve-certificate-file /etc/shoal/node.pem;
-        exec shoal gateway --insecure --accept tls --hosts gateway --http 0.0.0.0:7480
+        exec shoal gateway --insecure --hosts gateway --http 0.0.0.0:7480
         --redis 0.0.0.0:7479 "$$@"
     ports:
       - "127.0.0.1:${SHOAL_PORT_PREFIX:-}${SHOAL_PORT_HTTP:-7480}:7480"

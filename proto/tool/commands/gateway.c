@@ -57,7 +57,9 @@ enum exit_code tool_gateway(struct tool *tool)
         return tool_complain("%s", fault);
     if (!settings.http && !settings.redis)
         settings.http = HTTP_DEFAULT;
-    settings.accepts_plain_text = tool->arguments.accepted_count > 0;
+    /* Our Compose files set this variable. They publish their ports only on one machine. */
+    settings.accepts_plain_text =
+        tool->arguments.accepted_count > 0 || getenv("SHOAL_UNDER_COMPOSE");
     settings.timeout_ms = tool->arguments.options.timeout_ms;
     if (!settings.redis_bucket)
         settings.redis_bucket = "redis";
