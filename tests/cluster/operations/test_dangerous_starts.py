@@ -80,6 +80,9 @@ def test_a_gateway_beyond_loopback_needs_tls_or_consent(cluster, tokens):
     assert 'only the word tls' in shoal('gateway', '--node', away.address, '--accept', 'tokens').stderr
 
     Gateway(cluster, [node], '--accept', 'tls', host='0.0.0.0').start().http(token)(404, 'GET', KEY)
+    composed = Gateway(cluster, [node], host='0.0.0.0')
+    composed.variables['SHOAL_UNDER_COMPOSE'] = '1'
+    composed.start().http(token)(404, 'GET', KEY)
     authority = Authority(cluster.directory)
     issued, context = authority.issue(), authority.context()
     Gateway(cluster, [node], '--serve-certificate-file', issued.file, '--serve-key-file', issued.key,

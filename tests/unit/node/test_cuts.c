@@ -495,6 +495,16 @@ static void test_compaction_does_not_wait_long_on_a_nearly_full_disk(void **stat
     assert_int_equal(cuts_with_space(f, DISK, UINT64_C(9) * DISK), 0);
 }
 
+static void test_compaction_waits_a_moment_even_on_a_nearly_full_disk(void **state)
+{
+    struct fixture *f = with_waiting_reports(state, 16);
+    const struct store *store = replica_of(f, A)->store;
+
+    RUN_UNTIL(f, store->compaction.state == COMPACTION_COPIED &&
+                     store->now_ms < store->compaction.copied_ms + 400);
+    assert_int_equal(cuts_with_space(f, DISK, UINT64_C(9) * DISK), 1);
+}
+
 static void test_a_cut_outlives_the_lost_places_of_another(void **state)
 {
     CLEANUP(mem_freep) uint8_t *large = mem_alloc(LARGE);
@@ -597,6 +607,7 @@ int main(void)
         TEST(test_compaction_does_not_wait_for_ever),
         TEST(test_a_cut_ends_when_its_wait_has_cost_a_quarter_of_the_free_space),
         TEST(test_compaction_does_not_wait_long_on_a_nearly_full_disk),
+        TEST(test_compaction_waits_a_moment_even_on_a_nearly_full_disk),
         TEST(test_a_cut_outlives_the_lost_places_of_another),
         TEST(test_a_loop_without_room_for_reports_ends_its_part_and_goes_on_writing),
         TEST(test_a_lost_answer_can_be_fetched_again_but_no_older_one),
