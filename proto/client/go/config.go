@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"sync"
 	"time"
 	"unicode"
+	"unicode/utf16"
 )
 
 // A Config has the settings of a client. Only Nodes is required. [LoadConfig] fills one from a URL
@@ -276,28 +278,48 @@ func readFile(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(file, 1<<20))
 }
 
+// decodeText decodes UTF-16 if the data begins with its byte order mark. All other data is UTF-8.
+func decodeText(data []byte) string {
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if len(data) >= 2 && order.Uint16(data) == '\ufeff' {
+			units := make([]uint16, len(data)/2)
+			for i := range units {
+				units[i] = order.Uint16(data[2*i:])
+			}
+			return string(utf16.Decode(units))
+		}
+	}
+	return string(data)
+}
+
+// firstLine skips blank lines and comments.
+func firstLine(text string) string {
+	for _, line := range strings.FieldsFunc(text, func(c rune) bool { return c == '\r' || c == '\n' }) {
+		if line = cleanToken(line); line != "" && line[0] != '#' {
+			return line
+		}
+	}
+	return ""
+}
+
 func readToken(path string) (string, error) {
 	data, err := readFile(path)
-	text := string(data)
-	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
-		text = strings.ReplaceAll(text[2:], "\x00", "") // A token is ASCII, so this decodes UTF-16.
-	}
-	for _, line := range strings.Split(text, "\n") {
-		if line = cleanToken(line); line == "" || line[0] == '#' {
-			continue
-		}
-		if tokenPattern.MatchString(line) {
-			return line, nil
-		}
-		break // Another file was named by mistake. Its content, such as the cluster key, must not be sent.
-	}
+	token := firstLine(decodeText(data))
+	// Another file may be named by mistake. Its content, such as the cluster key, must not be sent.
+	cause := "as 'shoald --make-token NAME' prints it"
 	switch {
+	case tokenPattern.MatchString(token):
+		return token, nil
 	case secretPattern.MatchString(path):
 		return "", errors.New("SHOAL_TOKEN_FILE must name a file that holds the token, not the token itself")
 	case err != nil:
 		return "", fmt.Errorf("SHOAL_TOKEN_FILE: %w", err)
+	case strings.Contains(token, "\x00"):
+		cause = "but a NUL byte, as UTF-16 without a byte order mark does; save it as UTF-8"
+	case strings.IndexFunc(token, func(c rune) bool { return c < ' ' || c > '~' }) >= 0:
+		cause = "but a character that is not printable ASCII"
 	}
-	return "", fmt.Errorf("SHOAL_TOKEN_FILE: %s holds no token, as 'shoald --make-token NAME' prints it", path)
+	return "", fmt.Errorf("SHOAL_TOKEN_FILE: %s holds no token, %s", path, cause)
 }
 
 func (config *Config) check() error {

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests the client libraries against client_settings.txt and client_locks.txt, through the programs in
-the folder choices. Beside the lines of test_client_choices.py, those answer:
+"""Tests the client libraries against client_settings.txt, client_token_files.txt and client_locks.txt,
+through the programs in the folder choices. Beside the lines of test_client_choices.py, those answer:
 
     configure JSON   Makes a client from {url, variables}. The answer is `ok`, or `refused` and the message.
     take TTL_MS      Tries once to take the lock b/k.
@@ -104,9 +104,15 @@ def meets(said, result, options):
     return options.get(name) == value
 
 
+def try_settings(client, url, variables, result):
+    said = client.configure(url, variables)
+    if said == 'ok' and (isinstance(client, Tool) or not result.startswith('refused')):
+        return client.ask('put')
+    return said
+
+
 def test_settings(client, tmp_path):
-    for encoding in 'utf-8', 'utf-8-sig', 'utf-16':
-        (tmp_path / encoding).write_text(f'# for the shop\r\n {TOKEN}\r\n', encoding)
+    (tmp_path / 'token').write_text(TOKEN)
     (tmp_path / 'key').write_text(SECRET)
     for file in tmp_path.iterdir():
         file.chmod(0o600)
@@ -120,11 +126,24 @@ def test_settings(client, tmp_path):
         variables = {f'SHOAL_{name}': unquote(value).format(**names) for name, value in pairs}
         client.nodes.token = TOKEN if '@' in url or 'TOKEN' in settings else None
         client.nodes.options = {}
-        said = client.configure(url.format(**names), variables)
-        if said == 'ok' and (isinstance(client, Tool) or not result.startswith('refused')):
-            said = client.ask('put')
+        said = try_settings(client, url.format(**names), variables, result)
         if not meets(said, result, client.nodes.options):
             wrong.append(f'{url} | {settings} | {result}: got {said} {client.nodes.options}')
+    assert not wrong, '\n'.join(wrong)
+
+
+def test_token_files(client, tmp_path):
+    file = tmp_path / 'file'
+    file.touch(0o600)
+    client.nodes.token = TOKEN
+    variables = {'SHOAL_NODES': client.nodes.addresses['a'], 'SHOAL_TOKEN_FILE': str(file)}
+    wrong = []
+    for encoding, text, result in rows('client_token_files.txt'):
+        content = text.encode().decode('unicode_escape').format(token=TOKEN, secret=SECRET)
+        file.write_bytes(content.encode(encoding))
+        said = try_settings(client, '', variables, result)
+        if not meets(said.replace(str(file), 'FILE'), result, {}):
+            wrong.append(f'{encoding} | {text} | {result}: got {said}')
     assert not wrong, '\n'.join(wrong)
 
 

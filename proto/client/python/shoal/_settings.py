@@ -127,8 +127,13 @@ def _read_token(path: str) -> str:
     with open(path, 'rb') as file:
         data = file.read(_TOKEN_FILE_BYTES_MAX)
     wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    lines = map(clean_token, data.decode('utf-16' if wide else 'utf-8', 'replace').splitlines())
+    lines = map(clean_token, re.split('[\r\n]', data.decode('utf-16' if wide else 'utf-8', 'replace')))
     token = next((line for line in lines if line and not line.startswith('#')), '')
+    if '\0' in token:
+        raise ValueError('it holds no token, but a NUL byte, as UTF-16 without a byte order mark does; '
+                         'save it as UTF-8')
+    if re.search('[^ -~]', token):
+        raise ValueError('it holds no token, but a character that is not printable ASCII')
     # Another file may be named by mistake. Its content, such as the cluster key, must not be sent.
     if not re.fullmatch(r'[!-~]{1,63}\.[!-~]+', token):
         raise ValueError("it holds no token, as 'shoald --make-token NAME' prints it")
