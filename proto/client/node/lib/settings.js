@@ -9,6 +9,7 @@ const REGIONS_MAX = 5;
 const REGION_BYTES_MAX = 31;
 const ZONE_BYTES_MAX = 63;
 const TOKEN_FILE_BYTES_MAX = 1 << 16;
+const BYTE_ORDER_MARKS = new Map([[0xfeff, 'utf-16be'], [0xfffe, 'utf-16le']]);
 const URL_FORM = /^shoals?:\/\/(?:([^/?#]*)@)?([^/?#@]+)\/?(?:\?([^#@]*))?$/i;
 const SECURE = /^\s*shoals:\/\//i;
 
@@ -112,8 +113,7 @@ function readText(path) {
   const [file, buffer] = [openSync(path, 'r'), Buffer.alloc(TOKEN_FILE_BYTES_MAX)];
   try {
     const size = readSync(file, buffer);
-    if (buffer.readUInt16BE() === 0xfeff) buffer.swap16();
-    return buffer.toString(buffer.readUInt16LE() === 0xfeff ? 'utf16le' : 'utf8', 0, size);
+    return new TextDecoder(BYTE_ORDER_MARKS.get(buffer.readUInt16BE()) ?? 'utf-8').decode(buffer.subarray(0, size));
   } finally {
     closeSync(file);
   }
@@ -125,6 +125,10 @@ export function defaultToken() {
   try {
     const token = readText(path).split(/[\r\n]/).map((line) => line.trim())
       .find((line) => line && !line.startsWith('#')) ?? '';
+    if (token.includes('\0')) {
+      throw new Error('it holds no token, but a NUL byte, as UTF-16 without a byte order mark does; save it as UTF-8');
+    }
+    if (/[^ -~]/.test(token)) throw new Error('it holds no token, but a character that is not printable ASCII');
     // Another file may be named by mistake. Its content, such as the cluster key, must not be sent.
     if (/^[!-~]{1,63}\.[!-~]+$/.test(token)) return token;
     throw new Error("it holds no token, as 'shoald --make-token NAME' prints it");
