@@ -199,6 +199,23 @@ def test_a_new_cluster_is_filled_bucket_by_bucket_but_not_from_two_backups(clust
     assert accounts(new) == first and registers(new) == SAVED
 
 
+def test_a_new_cluster_without_transactions_may_have_buckets_of_its_own(cluster):
+    _, backups = saved(cluster)
+    backups.node, = started(cluster, 'x')
+    new = backups.node
+    new.call('register_put', 'locks', 'leader', 'me')
+    backups.json('restore', '--bucket', 'b')
+    assert registers(new) == SAVED and registers(new, 'locks') == {'leader': 'me'}
+
+    tool(new, 'drop', 'b', '--registers')
+    new.call('register_put', 'b', 'z2', 'own')
+    backups.refuses(MIXES, 'restore', '--bucket', 'b', '--prefix', 'a')
+    tool(new, 'drop', 'b', '--registers')
+    wait_transactions([new])
+    commit(new, 'locks', leader='you', deputy='me')
+    backups.refuses(MIXES, 'restore', '--bucket', 'b')
+
+
 def test_a_backup_of_some_buckets_cannot_rule_out_a_mix(cluster):
     node, backups = saved(cluster, 'b', 'outbox')
     commit(node, 'other', k='1')

@@ -36,6 +36,7 @@ struct comparison {
     /* It only remembers the backup's registers, and some buckets: for SELECTED those that have a
      * key in the backup, and for OTHERS those that have a register in the cluster. */
     struct sweep sweep;
+    struct key_set saved_buckets; /* For OTHERS: the buckets that have a key in the backup. */
 };
 
 static bool has_old(const struct mix *mix)
@@ -61,6 +62,16 @@ static bool is_copy(const struct invariants *invariants)
 static bool fills_new_cluster(const struct invariants *invariants, const struct mix *mix)
 {
     return !invariants->import->same_cluster && !mix->replaces && !is_copy(invariants);
+}
+
+/* Such a cluster may have buckets of its own, for example with a lock. If it has never had a
+ * transaction, none connects their registers with the restored ones. */
+static bool is_unrelated(const struct comparison *comparison, struct shoal_bytes bucket)
+{
+    return comparison->side == OTHERS && !comparison->invariants->has_transactions &&
+           fills_new_cluster(comparison->invariants, comparison->mix) &&
+           !comparison->saved_buckets.overflowed &&
+           !key_set_has(&comparison->saved_buckets, bucket, shoal_view(NULL, 0));
 }
 
 static bool is_on_side(const struct comparison *comparison, struct shoal_bytes bucket,
@@ -114,7 +125,11 @@ static void take_record(struct comparison *comparison, const struct backup_recor
 {
     CLEANUP(mem_freep) struct export_key *key = record->key;
 
-    if (!record_has_content(record) || !is_on_side(comparison, key->bucket, key->key))
+    if (!record_has_content(record))
+        return;
+    if (comparison->side == OTHERS)
+        (void)key_set_add(&comparison->saved_buckets, key->bucket, shoal_view(NULL, 0));
+    if (!is_on_side(comparison, key->bucket, key->key))
         return;
     if (is_copy(comparison->invariants))
         key->bucket = comparison->sweep.selection.target;
@@ -204,7 +219,8 @@ static bool compare_new(struct comparison *comparison)
         const struct shoal_bytes saved_bucket =
             is_copy(comparison->invariants) ? sweep->selection.bucket : entry.bucket;
 
-        if (is_on_side(comparison, saved_bucket, entry.key) && sweep_is_new(sweep, &entry, true))
+        if (is_on_side(comparison, saved_bucket, entry.key) &&
+            !is_unrelated(comparison, entry.bucket) && sweep_is_new(sweep, &entry, true))
             note_difference(comparison, entry.bucket, entry.key, IMPORT_DELETES);
     }
     return sweep_may_go_on(sweep) &&
@@ -261,11 +277,13 @@ static bool compare(const struct invariants *invariants, enum side side, struct 
     comparison->plan.plans = true;
     comparison->plan.same_cluster = import->same_cluster;
     comparison->plan.on_change = take_difference;
+    comparison->saved_buckets.bytes_max = invariants->sweep->buckets.bytes_max;
     good = sweep_init(&comparison->sweep, import->tool, invariants->sweep->backup,
                       invariants->sweep->selection) &&
            (side == SELECTED ? compare_selected(comparison) : compare_others(comparison));
     records_fini(&comparison->records);
     sweep_fini(&comparison->sweep);
+    key_set_fini(&comparison->saved_buckets);
     import_fini(&comparison->plan);
     return good;
 }
