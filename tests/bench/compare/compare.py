@@ -11,7 +11,7 @@ the first three from conda-forge into build/. On Debian, it unpacks the etcd of 
 
 Prints all figures and the ratios between the stores, and draws a chart of `ycsb`. With --publish, the chart
 and the summaries replace those of the manual. The defaults are those of the published run.
-deploy/manual/reference/benchmarks.md explains the method and the settings of each store."""
+deploy/manual/reference/benchmarks.md has the settings of each store, and tests/bench/README.md the method."""
 import argparse
 import contextlib
 import itertools
