@@ -1,15 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """`shoal compact` on real nodes. The judge is a search through every byte of every file."""
+import re
 import socket
 
 import pytest
 
 from harness.changes import command, newcomers
-from harness.cluster import shoal, wait_until, wait_voting, wait_whole
+from harness.cluster import Refused, shoal, wait_until, wait_voting, wait_whole
 from harness.compression import document, put_documents, ratio, wait_compressed
+from harness.manual import read
 from harness.purging import FAST, restart, wait_purged
 from harness.soak_faults import in_bursts
 
+ERASING = 'deploy/manual/operate/erasing.md'
 SECRET = b'PRIVATE-TO-ACME'
 
 
@@ -226,6 +229,31 @@ def test_the_recipe_leaves_nothing_of_a_customer(cluster):
         return done.returncode == 0 and 'tombstones' not in str(done.stdout)
     wait_until('the command names nothing that is left', is_done)
     assert not holders(nodes)
+
+
+@pytest.mark.nightly
+def test_a_write_that_outlives_its_drop_is_found_as_the_manual_says(cluster):
+    nodes = first, *_ = cluster.start('abc', segment_bytes='1 MiB', loops=1)
+    page, = re.findall(r'## Writes during the delete.*?```sh\n(.*?)```', read(ERASING), re.S)
+
+    def erase():
+        command(first, 'drop orders --prefix acme/ --registers')
+        command(first, 'drop orders --prefix acme/')
+
+    def left():
+        command(first, 'compact --wait')
+        return [command(first, line.removeprefix('shoal ')).split() for line in page.splitlines()]
+    context = first.call('put', 'orders', 'acme/plain', SECRET)['context']
+    version = first.call('register_put', 'orders', 'acme/register', SECRET)['version']
+    erase()
+    first.call('put', 'orders', 'acme/plain', SECRET, {'context': context})
+    with pytest.raises(Refused) as refusal:
+        first.call('register_put', 'orders', 'acme/register', SECRET, {'if_match': version})
+    assert refusal.value.code == 'conflict'
+    first.call('register_put', 'orders', 'acme/again', SECRET)
+    assert left() == [['acme/plain'], ['acme/again']] and holders(nodes)
+    erase()
+    assert left() == [[], []] and not holders(nodes)
 
 
 def test_a_removed_node_erases_its_files(cluster):
