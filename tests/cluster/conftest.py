@@ -5,7 +5,7 @@
 
 BUILD is a build directory, by default build/quick. SHOALD and SHOAL can name other executables.
 CLUSTER_KEEP=1 keeps the directory of each test, with the nodes' logs and stores.
-TESTS_SEED replaces the fixed seed of the tests' random choices.
+TESTS_SEED replaces the fixed seed of the tests' random choices, and of their nodes'.
 TESTS_LOOPS gives nodes this many loops, up to seven, unless their test names a number. It leaves out the
 tests that have the mark `one_loop`, or do not use the fixture `cluster`.
 TESTS_LEDGER names a file that gets a line for each test, which tests/runner/ledger.py sums up."""
@@ -55,8 +55,8 @@ def describe_build():
 describe_build()
 os.environ.setdefault('PYTHONHASHSEED', '0')  # the order of sets in workers, and in programs that tests start
 pytest.register_assert_rewrite('harness')
-from harness import call_filter, package_lists  # noqa: E402
-from harness.cluster import LOOPS, SEED, Cluster, hidden  # noqa: E402  It reads the variables set above.
+from harness import call_filter, package_lists, seeds  # noqa: E402  They read the variables set above.
+from harness.cluster import LOOPS, Cluster, hidden  # noqa: E402
 
 
 def pytest_sessionstart():
@@ -99,6 +99,14 @@ def pytest_runtest_protocol(item):
             file.write(json.dumps(entry) + '\n')
 
 
+def pytest_terminal_summary(terminalreporter, config):
+    reports = terminalreporter.getreports('failed') + terminalreporter.getreports('error')
+    if tests := sorted({config.cwd_relative_nodeid(report.nodeid) for report in reports}):
+        terminalreporter.section('to replay')
+        for test in tests:
+            terminalreporter.line(seeds.replay_command(test))
+
+
 def socket_paths(test_name):
     """Every second node of a test may not use io_uring; the test's name decides about the first.
     TESTS_SOCKETS=plain or io_uring puts all nodes on one path."""
@@ -110,8 +118,9 @@ def socket_paths(test_name):
 
 @pytest.fixture(autouse=True)
 def seeded(request):
-    """The module `random` gives a test the same numbers, whichever tests have run before it."""
-    random.seed(f'{SEED} {request.node.name}')
+    """A test and its nodes draw the same numbers, whichever tests have run before it."""
+    random.seed(f'{seeds.SEED} {request.node.name}')
+    seeds.begin(f'{request.path.name} {request.node.name}')
 
 
 @pytest.fixture(autouse=True)

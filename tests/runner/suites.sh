@@ -108,6 +108,7 @@ suite_slow()
 suite_slow_sanitized()
 {
     local status=0
+    local -x TESTS_SEED=$new_seed
     meson_counted build/test/meson-logs/slow.json "${meson_test[@]}" -C build/test --suite slow \
         --suite series --logbase slow || status=1
     BUILD=build/test pytest_all "$slow_cases" --numprocesses "$jobs" || status=1
@@ -196,8 +197,8 @@ suite_long_use()
 # Each node has 29 threads here, so fewer tests run side by side.
 suite_seven_loops()
 {
-    TESTS_LOOPS=7 BUILD=build/quick pytest_all "not (nightly or timed or memory or $own_marks)" \
-        --numprocesses "$jobs"
+    TESTS_SEED=$new_seed TESTS_LOOPS=7 BUILD=build/quick \
+        pytest_all "not (nightly or timed or memory or $own_marks)" --numprocesses "$jobs"
 }
 
 suite_compose_projects()
@@ -243,6 +244,11 @@ suite_bare()
     local status=0
     tests/bare bookworm || status=1
     tests/bare trixie && return "$status"
+}
+
+suite_new_cluster()
+{
+    TESTS_SEED=$new_seed suite_cluster
 }
 
 suite_new_soak()

@@ -30,12 +30,11 @@ import unittest
 
 import msgpack
 
-from harness import call_filter
+from harness import call_filter, seeds
 
 SHOALD = os.environ.get('SHOALD', '')
 SHOAL = os.environ.get('SHOAL', '')
 QUICK = bool(os.environ.get('TESTS_QUICK'))
-SEED = os.environ.get('TESTS_SEED') or '1'  # for all random choices of tests
 LOOPS = int(os.environ.get('TESTS_LOOPS') or 0) or None  # of each node for which its test names no number
 # Two workers of pytest can share a core, because tests mostly wait. More of them slow each other down.
 CROWDING = max(1., int(os.environ.get('PYTEST_XDIST_WORKER_COUNT', 1)) / (2 * len(os.sched_getaffinity(0))))
@@ -371,6 +370,9 @@ class Node:
         assert not self.running()
         config = self.write_config()
         variables = {**environment(), 'SHOAL_ACCEPT': self.accepted, **self.variables}
+        # Another user may not be able to read the build directory.
+        library = shutil.copy(seeds.LIBRARY, self.directory) if self.user else seeds.LIBRARY
+        variables = seeds.for_start(self.name, variables, library)
         with open(self.log_path, 'ab') as log:
             self.process = subprocess.Popen(
                 [self.program, '--config', config, *flags], stdin=subprocess.DEVNULL, stdout=log,
@@ -512,7 +514,7 @@ class Cluster:
 
     def key(self):
         if not self.key_file.exists():
-            made = shoald('--make-key', self.key_file)
+            made = shoald('--make-key', self.key_file, variables=seeds.for_start('--make-key', {}))
             assert made.returncode == 0, made.stderr
         return self.key_file
 
@@ -535,9 +537,9 @@ class Cluster:
     def add_group(self, names, zones=None, **settings):
         """Nodes that expect each other and are each other's seeds."""
         ports = [free_port() for _ in names]
-        seeds = [f'127.0.0.1:{port}' for port in ports[:3]]
+        addresses = [f'127.0.0.1:{port}' for port in ports[:3]]
         return [self.add(name, zone=zones[i] if zones else f'zone-{name}', expect=list(names),
-                         seed=seeds, listen_node=f'127.0.0.1:{ports[i]}', **settings)
+                         seed=addresses, listen_node=f'127.0.0.1:{ports[i]}', **settings)
                 for i, name in enumerate(names)]
 
     def start(self, names='abc', **settings):

@@ -12,13 +12,16 @@ NAMES = ('syncs_fail', 'sync_ms', 'reads_fail', 'no_nowait', 'clock_s', 'refused
          'no_file_syncs')
 
 
-def preloading(library):
-    """The variables that preload it. LD_PRELOAD splits a path at spaces, but LD_LIBRARY_PATH does not."""
+def preloading(library, variables=os.environ):
+    """The variables that preload it, after what `variables` preload. LD_PRELOAD splits a path at spaces, but
+    LD_LIBRARY_PATH does not."""
+    def appended(variable, value):
+        return {variable: ':'.join(filter(None, [variables.get(variable), value]))}
+
     folder, name = os.path.split(library)
     if ' ' not in folder:
-        return {'LD_PRELOAD': str(library)}
-    folders = filter(None, [folder, os.environ.get('LD_LIBRARY_PATH')])
-    return {'LD_PRELOAD': name, 'LD_LIBRARY_PATH': ':'.join(folders)}
+        return appended('LD_PRELOAD', str(library))
+    return {**appended('LD_PRELOAD', name), **appended('LD_LIBRARY_PATH', folder)}
 
 
 class Faults:

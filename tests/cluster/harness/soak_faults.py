@@ -16,8 +16,9 @@ import threading
 import time
 
 from harness import register_history
-from harness.cluster import SEED, Client, Refused, wait_until, wait_whole
+from harness.cluster import Client, Refused, wait_until, wait_whole
 from harness.loops import add_with_loops
+from harness.seeds import SEED
 
 BUCKET = 'soak'
 WRITERS = 4
