@@ -9,6 +9,7 @@ import msgpack
 import pytest
 
 from harness.cluster import Client, refused, shoal, shoald, wait_until, wait_whole
+from harness.loops import wait_current
 from harness.tokens import Tokens, needs, start_with, start_with_tokens
 
 pytestmark = pytest.mark.quick
@@ -86,7 +87,8 @@ def test_a_node_of_another_cluster_gets_no_request(cluster):
     result = shoal('load', 'carts.x', '-', '--node', nodes[0].address, '--token-file',
                    tokens.file('app'), stdin=''.join(f'k{i};v\n' for i in range(200)))
     assert result.returncode == 0, result
-    wait_until('all loops have reported their keys', lambda: nodes[0].status()['keys'] == 200)
+    wait_current(nodes)
+    assert nodes[0].status()['keys'] == 200
     assert other.status()['keys'] == 0
     assert 'unauthorized' not in nodes[0].log()  # asking for the cluster is no error
 

@@ -9,10 +9,9 @@ import pytest
 from harness.admin import metrics, start_with_admin
 from harness.cluster import wait_until
 from harness.gateway import Gateway, uuid7
+from harness.loops import wait_current
 from harness.redis_port import Error, add_gateway
 from harness.ways import ways_through
-
-pytestmark = pytest.mark.one_loop('the status shows the bytes of other loops a tick late')
 
 WARM_UP = 10  # a key keeps the ids of its last eight writes
 SLACK = 250  # bytes; an owner that coordinates its first write of a key adds itself to the version vector
@@ -41,6 +40,7 @@ def check_growth(node, key, write, rounds, kept=NOTHING, bucket='b'):
         for _ in range(count):
             write()
         context = node.call('get', bucket, key, {'r': 'all', 'typed': True})['context']
+        wait_current([node])
         return len(context), node.status()['bytes']
 
     context_before, record_before = sizes_after(WARM_UP)
@@ -143,14 +143,10 @@ def test_the_cost_of_a_write_with_an_idempotency_key_is_bounded(cluster):
         return [(now - then) / count for now, then in zip(totals(), before)]
 
     def totals():
-        for node in nodes:  # the metrics are a snapshot, so wait for one that has a new request
-            seen = metrics(node)[received]
-            node.call('ping')
-            wait_until('the metrics are new', lambda: metrics(node)[received] > seen)
+        wait_current(nodes)
         return (sum(metrics(node)['shoal_peer_bytes_total{direction="sent"}'] for node in nodes),
                 metrics(nodes[0])['shoal_disk_written_bytes_total'])
 
-    received = 'shoal_client_bytes_total{direction="received"}'
     nodes = start_with_admin(cluster, purge_delay='1 h', epoch_ms=3600000)
     http = Gateway(cluster, nodes).start().http()
     http.check = lambda *_: None

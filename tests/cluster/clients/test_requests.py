@@ -7,6 +7,7 @@ import pytest
 
 from harness.cluster import located, refused, wait_until, wait_whole, without_repeats
 from harness.faults import Faults
+from harness.loops import wait_current
 
 pytestmark = pytest.mark.quick
 
@@ -82,10 +83,10 @@ def test_a_delete_removes_what_was_read_and_nothing_else(cluster):
     assert gone['siblings'] == 1 and gone['context'] == seen['context'], gone
     assert values(nodes[0], 'k') == [b'b']
     put(nodes[0], 'k', b'c', w='all')
-    assert nodes[1].call('delete', BUCKET, 'k')['siblings'] == 0  # reads first
+    assert nodes[1].call('delete', BUCKET, 'k', {'w': 'all'})['siblings'] == 0  # reads first
     assert values(nodes[2], 'k', {'r': 'all'}) == []
-    wait_until('the status counts no key', lambda: nodes[0].status()['keys'] == 0)
     assert nodes[0].call('delete', BUCKET, 'never there')['siblings'] == 0
+    wait_current(nodes[:1])
     assert nodes[0].status()['keys'] == 0
 
 

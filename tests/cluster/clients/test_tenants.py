@@ -9,6 +9,7 @@ import urllib.request
 import pytest
 
 from harness.cluster import Client, Refused, free_port, refused, shoal, shoald, wait_until
+from harness.loops import wait_current
 from harness.node_client import NodeClient
 from harness.python_client import shoal as package
 from harness.tokens import Tokens, needs, start_with
@@ -66,7 +67,8 @@ def test_an_operator_reads_no_data(cluster):
         needs('admin', ops.call, 'put', 'shop', 'k', b'v', {'force': True})
         top = ops.call('top')
         assert top['keys'] == [] and top['clients'], top
-        wait_until('the key is counted', lambda: ops.call('status')['keys'] == 1)
+        wait_current([node])
+        assert ops.call('status')['keys'] == 1
     owner, = node.call('locate', 'shop', 'secret')['owners']
     with Client(int(owner['address'].rpartition(':')[2])) as ops:  # each loop counts its own buckets
         ops.call('hello', {'token': tokens.tokens['ops']})
@@ -195,7 +197,8 @@ def test_a_rate_holds_for_all_loops_and_only_for_its_token(cluster):
         assert 20 <= count <= 21 + 20 * seconds
         assert admitted(blog, [('get', 'blog', 'k')] * 200)[0] == 200
         assert len(node.call('list', 'shop')['entries']) == count
-        wait_until('the metrics', lambda: metric(port, 'limited_total', 'shop') == 200 - count)
+        wait_current([node])
+        assert metric(port, 'limited_total', 'shop') == 200 - count
         assert metric(port, 'requests_total', 'shop') == 200 and metric(port, 'errors_total', 'shop') == 0
         wait_until('a turn', lambda: admitted(shop, [('get_many', 'shop', ['k'] * 1000)])[0])
         other.call('hello', {'token': tokens.tokens['shop']})
@@ -212,14 +215,16 @@ def test_a_rate_holds_for_all_loops_and_only_for_its_token(cluster):
         shop.call('get', 'shop', 'large')
         assert refused('overloaded', '10240 bytes', shop.call, 'get', 'shop', 'k')
         needs('bucket', blog.call, 'get', 'shop', 'k')
-        wait_until('the metrics', lambda: metric(port, 'errors_total', 'blog') == 1)
+        wait_current([node])
+        assert metric(port, 'errors_total', 'blog') == 1
         sent, received = (metric(port, f'{way}_bytes_total', 'shop') for way in ('sent', 'received'))
         assert sent > 1 << 20 > received
         for number in range(110):
             tokens.lines[number] = f'many{number} read {number:064}\n'
         tokens.write()
         node.call('reload')
-        wait_until('the shared series', lambda: metric(port, 'connections', 'other.tokens') == 0)
+        wait_current([node])
+        assert metric(port, 'connections', 'other.tokens') == 0
         assert not re.search(r'(?m)^shoal_backup_age_seconds \d', metrics(port))
         assert metric(port, 'connections', 'many96') == 0 and metric(port, 'connections', 'many97') is None
 

@@ -16,7 +16,7 @@ import pytest
 from harness.cluster import SLOW_S, Refused, Skipped, patiently, shoal, wait_until, wait_whole
 from harness.control_groups import memory_group
 from harness.crowds import MIB
-from harness.loops import add_with_loops
+from harness.loops import add_with_loops, wait_current
 from harness.memory_load import BUCKET, LARGE, MEMORY_MAX, bear_crowds, load
 
 pytestmark = pytest.mark.memory
@@ -77,6 +77,7 @@ def test_large_values_from_many_clients_are_all_served(cluster):
             return fresh.call('get', BUCKET, f'k{number}')['values'] == [LARGE]
     with bounded([node]):
         assert all(at_once(node, 100, work))
+    wait_current([node])
     assert node.status()['counters']['gets'] == 100
 
 

@@ -4,7 +4,7 @@ import re
 
 from harness.cluster import wait_until, wait_voting
 from harness.faults import Faults
-from harness.loops import add_with_loops
+from harness.loops import add_with_loops, wait_current
 
 KEYS = [f'k{number}' for number in range(64)]
 VALUE = bytes(400 << 10)
@@ -41,6 +41,7 @@ def wait_advancing(observer, verb):
 
 def test_the_others_see_a_change_of_loops_advance(cluster):
     (first, *_, slow), faults = start_filled(cluster)
+    wait_current([slow])
     held = slow.status()['keys']
     slow.stop()
     slow.settings['loops'] = 2

@@ -10,6 +10,7 @@ import time
 from xml.etree import ElementTree
 
 from harness.cluster import SHOAL, SLOW_S, wait_voting
+from harness.loops import wait_current
 
 BENCH = pathlib.Path(__file__).resolve().parents[2] / 'bench'
 sys.path += [str(BENCH), str(BENCH / 'compare')]
@@ -56,6 +57,7 @@ def test_the_generator_counts_one_write_for_each_insert_overwrite_and_commit(clu
     node, = nodes = cluster.start('a')
     counts, complaint = generate('shoal-lww-dw0', nodes, 'clients 1', 'inserts 1 0', 'clients 16',
                                  'inserts 1 0')
+    wait_current([node])
     assert not complaint and counts == [0, 1, 0, 16] and node.status()['keys'] == 17, (counts, complaint)
     counts, complaint = generate('shoal-overwrite', nodes, 'clients 1', 'fill 2', 'fill 2', 'updates 1 0')
     assert not complaint and counts == [0, RECORDS, RECORDS, 1], (counts, complaint)

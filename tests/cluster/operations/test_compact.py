@@ -8,6 +8,7 @@ import pytest
 from harness.changes import command, newcomers
 from harness.cluster import Refused, shoal, wait_until, wait_voting, wait_whole
 from harness.compression import document, put_documents, ratio, wait_compressed
+from harness.loops import wait_current
 from harness.manual import read
 from harness.purging import FAST, restart, wait_purged
 from harness.soak_faults import in_bursts
@@ -199,6 +200,7 @@ def test_a_late_attempt_of_a_replaced_put_is_reported_and_never_wins(cluster):
     assert values(lww=False) == [SECRET, b'without lww'] and values(lww=True) == [b'without lww']
 
     # A purge forgets the request id, which alone says that this attempt was replaced.
+    wait_current(nodes)
     assert all(node.status()['purge']['waiting_strip'] == 1 for node in nodes)
     for node in nodes:
         node.settings.update(FAST)
@@ -293,6 +295,7 @@ def test_a_removed_counter_is_reported_until_it_is_erased(cluster):
         command(first, f'{line} --w 3')
     assert 'partly done' in command(first, 'compact --wait', code=3)
     assert all(each['kept_counters'] for each in command(first, 'compact status --json', code=3)['members'])
+    wait_current([first])
     assert holders(nodes) and first.status()['purge']['waiting_strip'] == 1
     before = command(first, 'map get b map')
     for node in nodes:

@@ -7,7 +7,7 @@ import pytest
 
 from harness.cluster import (Client, Refused, patiently, refused, shoald, wait_delivered, wait_until,
                              wait_whole)
-from harness.loops import BUCKET, KEYS, add_with_loops, put_all, start_with_loops
+from harness.loops import BUCKET, KEYS, add_with_loops, put_all, start_with_loops, wait_current
 
 
 def loop_ports(node):
@@ -34,18 +34,27 @@ def test_every_loop_answers_for_all(cluster):
         check_all(node, b'second ', {'r': 'quorum'})
     with Client(loop_ports(nodes[2])[1]) as client:
         for key in KEYS[::2]:
-            client.call('delete', BUCKET, key)
+            client.call('delete', BUCKET, key, {'w': 'all'})
         assert client.call('get', BUCKET, KEYS[0])['values'] == []
         refused('bad_request', 'r', client.call, 'get', BUCKET, KEYS[1], {'r': 9})
+    wait_current(nodes)
     for node in nodes:
         statuses = []
         for port in loop_ports(node):
             with Client(port) as client:
-                wait_until('all loops are counted', lambda client=client: client.call('status')[
-                    'keys'] == len(KEYS[1::2]))
                 statuses.append(client.call('status'))
         assert {status['id'] for status in statuses} == {statuses[0]['id']}
-        assert all(status['loops'] == 2 for status in statuses), statuses
+        assert {(status['loops'], status['keys']) for status in statuses} == {(2, len(KEYS[1::2]))}
+
+
+def test_each_loop_counts_the_keys_of_all_once_its_figures_are_current(cluster):
+    node, = start_with_loops(cluster, [4])
+    for count, key in enumerate(KEYS[:8], 1):
+        node.call('put', BUCKET, key, b'v', {'dw': 0})
+        wait_current([node])
+        for port in loop_ports(node):
+            with Client(port) as client:
+                assert client.call('status')['keys'] == count
 
 
 @pytest.mark.nightly
@@ -86,6 +95,7 @@ def test_a_client_finds_the_loop_of_a_key(cluster):
         assert member['ports'] == list(loop_ports(by_id[member['id']])), member
 
     def forwarded():
+        wait_current(nodes)
         return sum(node.status()['counters']['forwarded'] for node in nodes)
     before = forwarded()
     for key in KEYS[:50]:

@@ -6,6 +6,7 @@ import time
 
 from harness.changes import command, newcomers, reload_all
 from harness.cluster import SLOW_S, Refused, refused, shoal, wait_until, wait_whole
+from harness.loops import wait_current
 from harness.soak_faults import in_bursts
 from harness.terminal import on_terminal
 
@@ -64,7 +65,7 @@ def test_a_refill_keeps_to_the_limit_of_bytes_and_shows_the_time_left(cluster):
 def test_a_plan_and_its_progress_bar_estimate_the_time(cluster):
     first, *_ = cluster.start('abc', repair_bytes_per_second=LIMIT)
     fill(first)
-    wait_until('the status counts all keys', lambda: first.status()['keys'] == KEYS)
+    wait_current([first])
     newcomers(cluster, first, 'd', repair_bytes_per_second=LIMIT)
     assert command(first, 'add d --plan --json')['seconds'] in (3, 4)  # three quarters of the keys
     shown = on_terminal('add', 'd', '--wait', '--seconds', str(int(2 * SLOW_S)), '--node', first.address)

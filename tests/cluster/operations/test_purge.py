@@ -9,6 +9,7 @@ from harness.admin import metrics, start_with_admin
 from harness.cluster import mounted, refused, shoal, wait_until, wait_whole, without_repeats
 from harness.corpus import RELEASES, check_values, start_unpacked, unpacked
 from harness.full_disks import fill_up
+from harness.loops import wait_current
 from harness.purging import FAST, restart, wait_purged
 from harness.soak_faults import wait_recovered
 
@@ -115,11 +116,11 @@ def test_an_old_context_works_while_a_node_is_down(cluster):
         assert [node.call('get', BUCKET, 'key', old)['values'] for node in (a, b)] == [[], []]
 
 
-@pytest.mark.one_loop('the status shows the bytes of other loops a tick late')
 def test_an_expired_sibling_goes_and_the_other_stays(cluster):
     node, = cluster.start('a', **FAST)
     node.call('put', BUCKET, 'key', b'stays')
     node.call('put', BUCKET, 'key', bytes(10000), {'ttl_ms': 1})
+    wait_current([node])
     wait_until('the sibling is gone', lambda: node.status()['bytes'] < 1000)
     assert node.call('get', BUCKET, 'key')['values'] == [b'stays']
 

@@ -8,7 +8,7 @@ from harness.admin import ask, metrics, start_with_admin
 from harness.client_rules import CLIENTS, execute
 from harness.cluster import refused, wait_until, wait_whole
 from harness.exports import HOUR_MS, contents, imported, pages, tool
-from harness.loops import add_with_loops
+from harness.loops import add_with_loops, wait_current
 from harness.proxy import Proxy
 from harness.python_client import shoal
 from harness.tokens import needs, start_with_tokens
@@ -270,6 +270,7 @@ def test_monitoring_counts_registers_and_takes_no_conflict_for_a_failure(cluster
         sum(each[name] for each in history())
         for name in ('gets', 'writes', 'register_gets', 'register_writes')] == [2, 4, 1, 4])
     assert not any(each['errors'] for each in history())
+    wait_current([node])
     assert node.status()['counters']['errors'] == 0 and 'request-refused' not in node.log()
     found = metrics(node)
     assert found['shoal_requests_total{method="register_put",code="conflict"}'] == 3
