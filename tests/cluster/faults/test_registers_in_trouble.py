@@ -8,16 +8,17 @@ import json
 import random
 import shutil
 import subprocess
-import time
 
 import pytest
 
 from harness import redis_port
+from harness.admin import metrics, with_admin
 from harness.backups import Backups, without_cuts
 from harness.client_rules import CLIENTS, execute
 from harness.cluster import (REQUEST_TIMEOUT_MS, SHOAL, TOOL_S, Refused, mounted, refused, wait_until,
                              wait_voting, wait_whole)
 from harness.exports import tool
+from harness.loops import wait_current
 from harness.proxy import Proxy
 from harness.python_client import shoal
 
@@ -49,7 +50,7 @@ def fill(path):
 
 
 def start_on_small_disks(cluster, stack):
-    nodes = cluster.add_group('abc', partitions=16, segment_bytes='1 MiB', loops=1)
+    nodes = with_admin(cluster, 'abc', partitions=16, segment_bytes='1 MiB', loops=1)
     disks = [stack.enter_context(mounted(node.directory / 'small', '-t', 'tmpfs', '-o', 'size=48m', 'none'))
              for node in nodes]
     for node, disk in zip(nodes, disks):
@@ -95,7 +96,20 @@ def proposed_by(node, bucket):
 
 def leave_undecided(nodes, disks, names):
     """Only their proposer stores these puts. The others have no room for a get to complete them."""
+    def rounds():
+        wait_current([a])
+        shown = metrics(a)
+        return shown['shoal_register_prepares_total'], shown['shoal_register_accepts_total']
+
+    def holds_ballots():
+        """Just after a start, another owner may propose a put. Without the ballot, a would store nothing."""
+        prepares, accepts = rounds()
+        for name in names:
+            a.call('register_put', *name, 'old')
+        return rounds() == (prepares, accepts + len(names))
+
     a, *others = nodes
+    wait_until('a proposes each put without a prepare', holds_ballots)
     for disk in disks[1:]:
         fill(disk / 'filler')
     wait_until('they notice', lambda: all('all writes except deletes' in node.log() for node in others))
@@ -121,8 +135,6 @@ def test_only_listings_stop_at_registers_that_full_disks_leave_undecided(cluster
         backups = Backups(cluster, a)
         backups.take()
         names = proposed_by(a, 'redis') + proposed_by(a, 'b')
-        for name in names:
-            a.call('register_put', *name, 'old')
         leave_undecided(nodes, disks, names)
         at_a = '--no-route', '--retry-seconds', '0'
 
@@ -147,10 +159,6 @@ def test_a_backup_without_a_cut_waits_long_only_for_its_first_undecided_register
     with contextlib.ExitStack() as stack:
         nodes, disks = start_on_small_disks(cluster, stack)
         names = proposed_by(nodes[0], 'b') + proposed_by(nodes[0], 'c')
-        for _ in range(20):  # The first puts after a start may not leave the ballots with a.
-            for name in names:
-                nodes[0].call('register_put', *name, 'old')
-            time.sleep(.05)
         leave_undecided(nodes, disks, names)
         done = subprocess.run(  # The harness would give it a --timeout-ms.
             [SHOAL, 'backup', cluster.directory / 'backups', '--r', 'all', '--retry-seconds', '0',
@@ -166,8 +174,6 @@ def test_an_export_rescues_undecided_registers_in_a_cluster_with_transactions(cl
         a = nodes[0]
         a.call('register_commit', [{'bucket': 'bank', 'key': key, 'add': 1} for key in ('ann', 'bob')])
         names = proposed_by(a, 'b')
-        for name in names:
-            a.call('register_put', *name, 'old')
         leave_undecided(nodes, disks, names)
         assert tool(a, 'export').stdout.count('register_version') == 2 + len(names), 'a cut needs no room'
         proxy = Proxy(a, splits=True)
