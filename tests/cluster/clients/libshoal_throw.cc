@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Leaves `decide` without returning, and goes on to use the handle. test_libshoal.py runs it.
+#include <chrono>
 #include <csetjmp>
 #include <shoal.h>
 #include <shoal_register.h>
 #include <unistd.h>
+
+using namespace std::chrono_literals;
 
 static std::jmp_buf outside;
 
@@ -48,14 +51,19 @@ int main(int, char **arguments)
     if (shoal_open(&config, &shoal))
         return 1;
     for (int jumps = 0; jumps < 2; jumps++) {
+        const auto begun = std::chrono::steady_clock::now();
+        const auto passed = [begun] { return std::chrono::steady_clock::now() - begun; };
+        int r;
+
         leave_modify(shoal, {leave, jumps ? shoal : nullptr, 0, 1000});
         if (put(shoal, "other"))
             _exit(2);
-        int r;
-        while ((r = put(shoal, "k")) == SHOAL_E_OWN_WRITE) // until the call's timeout has passed
+        while ((r = put(shoal, "k")) == SHOAL_E_OWN_WRITE && passed() < 30s)
             usleep(10000);
         if (r)
             _exit(3);
+        if (passed() < 1000ms) // The put must have been refused for the call's timeout.
+            _exit(4);
     }
     _exit(0); // without a check for leaks, because leaving has caused some
 }
