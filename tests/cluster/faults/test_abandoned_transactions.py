@@ -4,7 +4,6 @@ or a decision. The exact races of listings are in tests/unit/node/listing/test_i
 import contextlib
 import json
 import shutil
-import time
 
 import pytest
 
@@ -35,18 +34,17 @@ def holders(nodes):
     return [path for node in nodes for path in node.data.rglob('*') if holds(path)]
 
 
-@pytest.mark.timed
 @pytest.mark.parametrize('commits', [True, False])
-def test_a_get_waits_at_most_half_a_second_for_a_dead_coordinator(cluster, commits):
+def test_a_get_asks_the_home_for_the_decision_of_a_dead_coordinator(cluster, commits):
+    """The simulator bounds the wait, in the scenarios `transactions_get_outlasts_*`."""
     scene = Abandoning(cluster).start()
     key = scene.guest('k')
     home = scene.lock(item(key, put='new'), commits)
     scene.home.resume()
     wait_until('the home has decided', lambda: not commits or value_at(scene.home, home['key']), steady=True)
     scene.coordinator.kill()
-    begun = time.monotonic()
     assert value_at(scene.guests, key) == (b'new' if commits else None)
-    assert time.monotonic() - begun < .5 and asks([scene.guests]) == 1
+    assert asks([scene.guests]) == 1
 
 
 def test_transactions_end_although_nobody_reads_their_registers(cluster):

@@ -218,6 +218,10 @@ const struct scenario scenarios_transactions[] = {
 
     {"transactions_get_meets_intent",
      SCRIPT(HALF_APPLIED "B begin_single get x; wait 50; A release unlock x; succeeds 0;")},
+    {"transactions_get_outlasts_undecided_coordinator",
+     SCRIPT(UNDECIDED("add x, add y") "A kill; B single 500 get x; A start; wait 2000;")},
+    {"transactions_get_outlasts_decided_coordinator",
+     SCRIPT(HALF_APPLIED "A kill; A release unlock x; B single 500 get x; A start; wait 2000;")},
     /* A get waits 200 ms for the first attempt, and 400 ms for the second. */
     {"transactions_patience",
      SCRIPT(UNDECIDED("add x, add y") "B begin_single 100 get x; is_refused 1; B single get x;"
