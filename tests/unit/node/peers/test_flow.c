@@ -94,7 +94,7 @@ static void test_the_rate_bounds_a_queue_that_probes_do_not_show(void **state)
 
     (void)state;
     assert_in_range(run_for(&link, 30), 95, 101);
-    assert_in_range(link.queue_ms, 0, flow_horizon_ms(ROUND_TRIP_MS));
+    assert_in_range(link.queue_ms, 0, 650); /* three round trips, and 200 ms for the answer */
 }
 
 static void test_a_message_beyond_the_window_is_followed_by_a_pause(void **state)
