@@ -107,6 +107,7 @@ func TestOneResultDoesNotKeepItsBatchInMemory(t *testing.T) {
 	heap := func() int64 {
 		var stats runtime.MemStats
 		runtime.GC()
+		runtime.GC() // What a sync.Pool holds outlasts one collection.
 		runtime.ReadMemStats(&stats)
 		return int64(stats.HeapAlloc)
 	}
