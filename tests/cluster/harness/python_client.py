@@ -35,9 +35,11 @@ def descriptors():
 
 
 def says(node, expected, program, first=''):
-    """Any warning, such as for a socket that was not closed, is part of what the program says."""
+    """Any warning, such as for a socket that was not closed, is part of what the program says. The
+    exception is that of Python 3.12 and later for a fork beside threads, which some tests do on purpose."""
     text = first + HEAD + textwrap.dedent(program)
-    said = execute(node.directory, sys.executable, '-B', '-W', 'always::ResourceWarning', '-c', text,
+    said = execute(node.directory, sys.executable, '-B', '-W', 'always::ResourceWarning',
+                   '-W', 'ignore:This process (pid=:DeprecationWarning', '-c', text,
                    f'localhost:{node.client_port}', PYTHONPATH=str(CLIENTS / 'python'))
     assert said == expected, said
 
