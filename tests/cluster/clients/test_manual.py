@@ -27,6 +27,7 @@ def tree():
     return found
 
 
+@functools.cache
 def pages():
     return sorted(name for name in tree() if name.endswith('.md'))
 
@@ -35,8 +36,13 @@ def anchor_of(heading):
     return re.sub(r'[^\w -]', '', heading.lower()).replace(' ', '-')
 
 
+@functools.cache
+def anchors(page):
+    return set(map(anchor_of, re.findall(r'^#+ (.*)', prose(page), re.M)))
+
+
 def has_anchor(page, anchor):
-    return anchor in map(anchor_of, re.findall(r'^#+ (.*)', prose(page), re.M))
+    return anchor in anchors(page)
 
 
 def test_every_link_leads_somewhere():
@@ -75,7 +81,7 @@ SCRIPT_COMMENT = r'(?<!\S)#[^\n]*|^ *""".*?"""'
 SOURCE_NAME = r'(?<![\w./<*$}-])(?:\.\./)*(\w[\w./-]*\.(?:[ch]|py|sh|md))(?![\w*-]|\.\w)'
 FULL_PATH = rf'(?<![\w./$}}-])(?:\.\./)*((?:{"|".join(FOLDERS)})/[\w./-]*\w)(?![\w*]|[./-]*[*{{<\w])'
 SECTION = r'([\w./-]+\.md)(?:#([\w-]+)|,[\s*#/]+"([^"]+)")'
-PAGE_NAME = r'([\w./-]*\w\.md)\b(?:#([\w-]+))?'
+PAGE_NAME = r'(?<![\w./-])([\w./-]*\w\.md)\b(?:#([\w-]+))?'
 # These are named, and are not in the tree: the reader or a build makes them, or the system has them.
 MADE = {'program.c', 'deploy/.env', 'node/io/shoald', 'proto/client/shoal', 'tests/sim/sim_cluster',
         'sys/queue.h', 'old_store.py'}

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Starts nodes on the data that releases have written, which lies in ../corpus."""
 import base64
+import functools
 import json
 import pathlib
 import tarfile
@@ -14,10 +15,12 @@ RELEASES = FIRST, FIRST_WITH_EXPORT, *WITH_REGIONS = [
                    '4fc1306', '00e2aa6', 'b14a0dd', 'a885da3', 'd1f9b6f', 'a83c775', 'ba50398')]
 
 
+@functools.lru_cache(1)
 def expected(release):
     """Returns the release's expected.json, with the plain keys that it shares with other releases."""
     shared = map(json.loads, (CORPUS / 'keys.jsonl').read_text().splitlines())
-    keys = [each for each in shared if CORPUS / each.pop('since') in RELEASES[:RELEASES.index(release) + 1]]
+    so_far = {each.name for each in RELEASES[:RELEASES.index(release) + 1]}
+    keys = [each for each in shared if each.pop('since') in so_far]
     return {'keys': keys, **json.loads((release / 'expected.json').read_text())}
 
 
