@@ -95,6 +95,21 @@ static void take_day(struct cluster_figures *cluster, struct known_member *membe
     }
 }
 
+/* Requests for registers have no level. Their counts come from the member's own intervals, so that
+ * they cover the same time as its levels, and leave the sum together with those. */
+static void take_registers(struct known_member *member, struct figures_reader reader)
+{
+    const uint64_t begin_ms =
+        reader.end_ms - MIN(reader.end_ms, (uint64_t)KEPT_STEPS * TIMELINE_STEP_MS);
+    struct timeline_interval interval;
+
+    memset(member->registers, 0, sizeof(member->registers));
+    while (figures_next(&reader, &interval) && interval.end_ms > begin_ms) {
+        member->registers[LEVEL_READS] += interval.counts.of[COUNT_REGISTER_GETS];
+        member->registers[LEVEL_WRITES] += interval.counts.of[COUNT_REGISTER_WRITES];
+    }
+}
+
 static void take_member(struct cluster_figures *cluster, uint64_t id, uint64_t clock_offset_ms,
                         struct bytes bytes, uint64_t now_ms)
 {
@@ -113,6 +128,7 @@ static void take_member(struct cluster_figures *cluster, uint64_t id, uint64_t c
         return;
     recent.end_ms = MIN(head.end_ms + clock_offset_ms, now_ms);
     take_day(cluster, member, &head, reader, recent.end_ms, now_ms);
+    take_registers(member, reader);
     for (unsigned back = 0; back < TIMELINE_POINTS && figures_next(&reader, &interval); back++) {
         const uint64_t earlier_ms = head.end_ms - interval.end_ms;
 
@@ -186,6 +202,7 @@ static void pack_member(const struct known_member *member, uint64_t now_ms, stru
     pack_entry_uint(packed, "id", member->id);
     pack_entry_bool(packed, "present", is_present(member, now_ms));
     pack_entry_str(packed, "admin", member->head.admin);
+    pack_entry_uint(packed, "uptime_ms", member->head.end_ms - member->head.started_ms);
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
         if (names[i]) {
             pack_entry_uint(packed, names[i], member->head.gauges[i]);
@@ -219,6 +236,21 @@ static void pack_recent(const struct cluster_figures *cluster, uint64_t now_ms,
     pack_map_end(packed, map);
 }
 
+/* Adds up one count of the present members. The row after those of the levels is for registers. */
+static uint64_t sum_of_level(const struct cluster_figures *cluster, unsigned row, unsigned count,
+                             uint64_t now_ms)
+{
+    uint64_t sum = 0;
+
+    for (unsigned i = 0; i < cluster->count; i++) {
+        const struct known_member *member = &cluster->members[i];
+
+        if (is_present(member, now_ms))
+            sum += row < LEVEL_ROWS ? member->levels.of[row][count] : member->registers[count];
+    }
+    return sum;
+}
+
 static void pack_levels(const struct cluster_figures *cluster, uint64_t now_ms,
                         struct buffer *packed)
 {
@@ -226,18 +258,12 @@ static void pack_levels(const struct cluster_figures *cluster, uint64_t now_ms,
                                         "sampled", "stale_after_one", "stale_after_quorum"};
 
     static_assert(ARRAY_SIZE(names) == LEVEL_COUNTS, "a name for each count");
-    pack_array(packed, LEVEL_ROWS);
-    for (unsigned row = 0; row < LEVEL_ROWS; row++) {
+    pack_array(packed, LEVEL_ROWS + 1);
+    for (unsigned row = 0; row <= LEVEL_ROWS; row++) {
         pack_map(packed, 1 + LEVEL_COUNTS);
-        pack_entry_str(packed, "level", level_row_name(row));
-        for (unsigned k = 0; k < LEVEL_COUNTS; k++) {
-            uint64_t sum = 0;
-
-            for (unsigned i = 0; i < cluster->count; i++)
-                if (is_present(&cluster->members[i], now_ms))
-                    sum += cluster->members[i].levels.of[row][k];
-            pack_entry_uint(packed, names[k], sum);
-        }
+        pack_entry_str(packed, "level", row < LEVEL_ROWS ? level_row_name(row) : "registers");
+        for (unsigned k = 0; k < LEVEL_COUNTS; k++)
+            pack_entry_uint(packed, names[k], sum_of_level(cluster, row, k, now_ms));
     }
 }
 

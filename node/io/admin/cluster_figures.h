@@ -33,6 +33,7 @@ struct cluster_figures {
         uint64_t id;
         bool answers;
         struct level_counts levels;
+        uint64_t registers[LEVEL_COUNTS]; /* like a row of `levels`, for its last five minutes */
         struct figures_head head;
         struct timeline_interval recent; /* its last 10 s; `end_ms` is on this node's clock */
         /* `growing` is its newest interval of the day, which has not been added to `day` yet. */

@@ -22,21 +22,14 @@ function findings(count, total) {
   return count ? `${shareOf(count, total)} (${exact(count)} of ${exact(total)})` : `none of ${exact(total)}`;
 }
 
-/** Requests for registers have no level, so they get a row of their own. @param {Interval[]} history @returns {Level} */
-const registersRow = (history) => ({
-  level: 'registers',
-  reads: history.reduce((sum, each) => sum + each.register_gets, 0),
-  writes: history.reduce((sum, each) => sum + each.register_writes, 0),
-  fallback_writes: 0, sampled: 0, stale_after_one: 0, stale_after_quorum: 0,
-});
-
 /** @param {Answer} answer */
 function showLevels(answer) {
-  const levels = [...answer.cluster.levels, registersRow(answer.cluster.history)];
+  const { levels } = answer.cluster;
   const members = membersOf(answer.status).filter(({ stray }) => !stray);
   const missing = members.filter((member) => !figuresOf(answer, member)).map(({ name }) => name);
   const sum = (/** @type {'reads' | 'writes'} */ field) => levels.reduce((total, row) => total + row[field], 0);
-  show('levels-coverage', facts('last 5 min', missing.length > 0 && `without ${shortened(missing.join(', '))}`));
+  show('levels-coverage', facts('last 5 min', missing.length > 0 && `without ${shortened(missing.join(', '))}`,
+    startsWithin(answer, MINUTES_MS)));
   show('levels', table(
     ['level', 'gets', 'missed a write at “one”', 'missed a write at “quorum”', 'writes', 'needed a fallback'],
     levels.filter((row) => row.reads || row.writes).map((row) => [

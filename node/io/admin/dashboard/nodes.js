@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The figures of the whole cluster, its regions, and the table of its nodes.
 
+const NAMED_MAX = 3; // members that one line names
+
 /** @param {Figures} figures */
 const diskUsed = ({ disk_bytes: size, disk_free_bytes: free }) => (size ? 1 - free / size : 0);
 
@@ -44,6 +46,21 @@ function keysTile(status, known) {
   const copies = known.reduce((sum, [, { keys }]) => sum + keys, 0);
   const keys = partitions && status.layout ? exact(Math.round(stored * status.layout.partitions / partitions)) : '–';
   return tile('Keys, estimated', keys, `${exact(copies)} copies`);
+}
+
+/**
+ * A node's figures begin with its start. Names the members that have started within the span, the latest first.
+ * @param {Answer} answer @param {number} spanMs
+ */
+function startsWithin(answer, spanMs) {
+  const starts = membersOf(answer.status).flatMap((member) => {
+    const figures = figuresOf(answer, member);
+    const ageMs = figures ? figures.uptime_ms + figures.age_ms : spanMs;
+    return ageMs < spanMs ? { name: member.name, ageMs } : [];
+  }).sort((a, b) => a.ageMs - b.ageMs).map(({ name, ageMs }) => `${name} (${elapsed(ageMs)} ago)`);
+  if (starts.length === 0) return '';
+  const more = starts.length > NAMED_MAX ? ` and ${starts.length - NAMED_MAX} more` : '';
+  return `may lack the requests before the start of ${starts.slice(0, NAMED_MAX).join(', ')}${more}`;
 }
 
 /** @param {Answer} answer */

@@ -85,6 +85,8 @@ function showCharts(answer) {
   const field = showsDay ? 'day' : 'history';
   const spanMs = showsDay ? DAY_MS : MINUTES_MS;
   for (const chart of charts) chart.update(answer.cluster[field], spanMs);
+  const starts = startsWithin(answer, spanMs);
+  show('charts-coverage', starts && `The charts ${starts}.`);
 }
 
 /** @param {Answer} answer */

@@ -54,10 +54,10 @@ type LinkReport = Numbers<'members_up' | 'round_trip_ms' | 'sent_bytes_per_s' | 
 /** One node's last 10 s (node/io/admin/figures.h). They are `present` if it answers, and they are not old. */
 type Figures = Interval & Texts<'admin'> & Flags<'present'> & { id: unknown }
   & Numbers<'keys' | 'disk_bytes' | 'disk_free_bytes' | 'memory_bytes' | 'memory_max'>
-  & Numbers<'layout_version' | 'indexes_building' | 'indexes_memory_full'>
+  & Numbers<'uptime_ms' | 'layout_version' | 'indexes_building' | 'indexes_memory_full'>
   & { links: LinkReport[] };
 
-/** The sum over all present members, for the last five minutes (node/metrics/levels.h). */
+/** The sum over all present members, for the last five minutes (node/metrics/levels.h). Registers have a row too. */
 type Level = Texts<'level'>
   & Numbers<'reads' | 'writes' | 'fallback_writes' | 'sampled' | 'stale_after_one' | 'stale_after_quorum'>;
 

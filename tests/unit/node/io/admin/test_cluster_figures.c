@@ -167,6 +167,61 @@ static void test_levels_cover_five_minutes_and_count_only_if_whole(void **state)
     assert_int_equal(field(json_object_get(sum, "recent"), "nodes"), 2);
 }
 
+/* Gathers the figures of a member that has served one get and two writes of registers every second
+ * since its start. */
+static void gather_registers(uint64_t id, uint64_t uptime_ms, uint64_t started_ms,
+                             struct buffer *gathered)
+{
+    static struct figures figures;
+    static struct metrics metrics;
+    CLEANUP(buffer_fini) struct buffer bytes = {0};
+
+    memset(&figures, 0, sizeof(figures));
+    for (uint64_t ms = 0; ms <= uptime_ms; ms += 5000) { /* so it keeps more than five minutes */
+        metrics.counters.requests[RPC_REGISTER_GET][RPC_OK] = ms / 1000;
+        metrics.counters.requests[RPC_REGISTER_PUT][RPC_OK] = ms / 500;
+        figures_add(&figures, &metrics, &(struct figures_host){0}, started_ms + ms);
+    }
+    figures_encode(&figures, &bytes);
+    buffer_append_u64(gathered, id);
+    buffer_append_u64(gathered, NOW_MS - started_ms - uptime_ms);
+    buffer_append_u32(gathered, (uint32_t)bytes.size);
+    buffer_append(gathered, bytes.data, bytes.size);
+}
+
+static void assert_register_seconds(const json_t *sum, json_int_t seconds)
+{
+    const json_t *row = json_array_get(json_object_get(sum, "levels"), LEVEL_ROWS);
+
+    assert_string_equal(json_string_value(json_object_get(row, "level")), "registers");
+    assert_int_equal(field(row, "reads"), seconds);
+    assert_int_equal(field(row, "writes"), 2 * seconds);
+}
+
+static void test_registers_count_for_the_same_nodes_and_time_as_levels(void **state)
+{
+    static struct cluster_figures cluster;
+    CLEANUP(buffer_fini) struct buffer both = {0}, alone = {0}, restarted = {0};
+    json_auto_t *of_both = NULL, *of_one = NULL, *after_restart = NULL;
+
+    (void)state;
+    gather_registers(1, 600000, 1000, &both);
+    gather_registers(2, 100000, 1000, &both);
+    of_both = shown(&cluster, &both, NOW_MS);
+    assert_register_seconds(of_both, 300 + 100);
+
+    gather_registers(1, 600000, 1000, &alone);
+    of_one = shown(&cluster, &alone, NOW_MS);
+    assert_register_seconds(of_one, 300);
+
+    gather_registers(1, 600000, 1000, &restarted);
+    gather_registers(2, 10000, 200000, &restarted);
+    after_restart = shown(&cluster, &restarted, NOW_MS);
+    assert_register_seconds(after_restart, 300 + 10);
+    assert_int_equal(
+        field(json_array_get(json_object_get(after_restart, "figures"), 1), "uptime_ms"), 10000);
+}
+
 static void test_the_gauges_keep_the_positions_that_they_have_in_0_15(void **state)
 {
     (void)state;
@@ -199,6 +254,7 @@ int main(void)
         cmocka_unit_test(test_cut_figures_add_no_request),
         cmocka_unit_test(test_a_day_has_the_rates_of_all_members),
         cmocka_unit_test(test_levels_cover_five_minutes_and_count_only_if_whole),
+        cmocka_unit_test(test_registers_count_for_the_same_nodes_and_time_as_levels),
         cmocka_unit_test(test_the_gauges_keep_the_positions_that_they_have_in_0_15),
         cmocka_unit_test(test_work_stands_still_until_a_record_moves),
     };
