@@ -57,6 +57,15 @@ function aboutShares(members) {
   ].filter(Boolean).join(' ');
 }
 
+/** A region with too few members has fewer replicas than it should. @param {Region[]} regions */
+function aboutReplicas(regions) {
+  const total = regions.reduce((sum, { owner_count: owners }) => sum + owners, 0);
+  const wanted = (/** @type {Region} */ { owner_count: owners, copies }) => (
+    owners < copies ? ` (${copies} wanted)` : '');
+  return `${counted(total, 'replica')} of each key${regions.length === 1 ? wanted(regions[0])
+    : `: ${regions.map((region) => `${region.owner_count} in ${region.name}${wanted(region)}`).join(', ')}`}`;
+}
+
 /** @param {Answer} answer */
 function showRing({ status, ring }) {
   const partitions = partitionsOf(ring);
@@ -73,7 +82,8 @@ function showRing({ status, ring }) {
     if (owners.some(({ state }) => (state & COPY_MASK) === COPY_BEHIND)) draw('behind', [91.5, 95.5]);
     if (owners.some(({ state }) => state & (OWNER_ARRIVES | OWNER_LEAVES))) draw('moving', [87, 91]);
   });
-  show('layout', facts(status.layout && counted(status.layout.partitions, 'partition')));
+  show('layout', status.layout ? facts(counted(status.layout.partitions, 'partition'), aboutReplicas(status.regions))
+    : '');
   if (partitions.length === 0) return show('ring', element('p.quiet', 'This node has no ring yet.'));
   const paint = members.map((member, i) => (
     { fill: colourOf(i, members.length), opacity: isAway(member) ? '.35' : '1' }));
