@@ -74,7 +74,7 @@ const adviceOf = (status, urgent, self) => inReadingOrder(status)
 /** @type {Record<string, Tone>} */
 const TONES = { Healthy: 'good', Alarm: 'bad' };
 
-/** @param {Answer} answer @returns {[Tone, string, Line[]]} */
+/** @param {Answer} answer @returns {Verdict} */
 function verdictOf({ status }) {
   const { title, text, absence } = status.verdict;
   const self = status.members.find(({ id }) => id === status.id);

@@ -121,6 +121,12 @@ function dashboardOf({ cluster }, member) {
   return isLoopback(target) === isLoopback(location.hostname) ? `${location.protocol}//${target}:${port}/` : '';
 }
 
+/** The member's name as a link, or undefined. @param {Answer} answer @param {Member} member */
+function dashboardLink(answer, member) {
+  const href = member.id === answer.status.id ? '' : dashboardOf(answer, member);
+  return href ? Object.assign(element('a', member.name), { href }) : undefined;
+}
+
 /** @param {Member} member */
 function whyNoFigures(member) {
   if (isAway(member) || member.stray) return facts('no figures', member.refusal);
@@ -130,7 +136,6 @@ function whyNoFigures(member) {
 /** @param {Answer} answer @param {Member} member */
 function nodeRow(answer, member) {
   const [{ status }, [tone, state], has] = [answer, stateOf(answer.status, member), figuresOf(answer, member)];
-  const href = member.id === status.id ? '' : dashboardOf(answer, member);
   const cells = has ? [
     frequency(1000 * requestsOf(has) / has.ms), frequency(perSecond(has, 'errors')),
     timeOrDash(has.get_p99_us), timeOrDash(has.write_p99_us), exact(has.keys), percent(diskUsed(has)),
@@ -138,7 +143,7 @@ function nodeRow(answer, member) {
   ].map((text) => element('td', text))
     : [Object.assign(element('td.quiet.none', whyNoFigures(member)), { colSpan: 8 })];
   return element('tr',
-    element('td', href ? Object.assign(element('a', member.name), { href }) : element('b', member.name), ' ',
+    element('td', dashboardLink(answer, member) ?? element('b', member.name), ' ',
       element('small', facts(member.address, member.id === status.id && 'this node',
         member.version && `version ${member.version}`))),
     element(`td.${tone}`, element('span.state', state)),

@@ -68,17 +68,39 @@ function showTop({ top, shows_names: named }) {
   ]), none));
 }
 
-/** @param {Tone} tone @param {string} title @param {Line[]} lines */
-function showVerdict(tone, title, lines) {
+let showsDay = false;
+let paused = false;
+/** The answer that the page shows, and when it came. @type {Answer | undefined} */
+let shown;
+let shownAt = new Date();
+/** The last verdict before any pause. @type {Verdict | undefined} */
+let verdict;
+
+/** @param {Verdict} which */
+function showVerdict([tone, title, lines]) {
   document.title = facts(title, byId('cluster').textContent, 'Shoal');
   show('verdict', element(`div.card.${tone}`, element('p.state', title),
     element('ul', ...lines.map(([text, next]) => (
-      element('li', text, ...(next ? [' ', element('code', next)] : [])))))));
+      element('li', ...[text].flat(), ...(next ? [' ', element('code', next)] : [])))))));
 }
 
-let showsDay = false;
-/** @type {Answer | undefined} */
-let shown;
+/** Dims the figures and tells their age, or takes both back. @param {'' | 'paused' | 'stale'} why */
+function showAge(why) {
+  byId('main').className = why;
+  byId('age').hidden = !why;
+  if (!why) return;
+  const age = `from ${shownAt.toLocaleTimeString()}, ${elapsed(Math.max(0, Date.now() - shownAt.getTime()))} ago`;
+  show('age', why === 'paused' ? `Paused. The figures below are ${age}.` : `The figures below are old: ${age}.`);
+}
+
+/** Keeps the advice, because people pause in order to read or copy it. */
+function showPause() {
+  const [tone, title, lines] = verdict ?? [];
+  showVerdict(['paused', 'Paused', [
+    [`This page is not being updated.${title ? ` Its last verdict was “${title}”.` : ''}`],
+    ...(lines && tone !== 'good' ? lines : [])]]);
+  showAge('paused');
+}
 
 /** @param {Answer} answer */
 function showCharts(answer) {
@@ -92,12 +114,9 @@ function showCharts(answer) {
 /** @param {Answer} answer */
 function showAnswer(answer) {
   const { status } = answer;
-  shown = answer;
   show('cluster', status.cluster);
-  show('updated', new Date().toLocaleTimeString());
   show('node', facts(status.node, `up ${elapsed(status.uptime_ms)}`));
   show('version', `shoald ${status.version} (commit ${status.commit})`);
-  showVerdict(...verdictOf(answer));
   showCluster(answer);
   showCharts(answer);
   showRegions(answer);
@@ -110,14 +129,34 @@ function showAnswer(answer) {
   showEvents(answer);
   showResources(answer);
   showTop(answer);
-  Object.assign(byId('main'), { hidden: false, className: '' });
+  [shown, shownAt, verdict] = [answer, new Date(), verdictOf(answer)];
+  show('updated', shownAt.toLocaleTimeString());
+  showVerdict(verdict);
+  showAge('');
+  byId('main').hidden = false;
+}
+
+/**
+ * Where else to look, according to the last answer. If that saw no other member, this node may have been cut off.
+ * @param {Answer} answer @returns {Line[]}
+ */
+function otherNodes(answer) {
+  const all = membersOf(answer.status).filter(({ id, stray }) => id !== answer.status.id && !stray);
+  const others = all.every(isAway) ? all : all.filter((member) => !isAway(member));
+  const links = others.flatMap((member) => dashboardLink(answer, member) ?? []).slice(0, NAMED_MAX);
+  if (others.length === 0) return [];
+  return [[links.length === 0 ? 'Other nodes may be serving:'
+    : ['Other nodes may be serving. Open the dashboard of ',
+      ...links.flatMap((link) => [link, ', ']), 'or run:'], command('status', others[0])]];
 }
 
 /** @param {string} reason */
 function showOutage(reason) {
-  showVerdict('bad', 'No data from this node', [[reason],
-    ['Other nodes may be serving. This page keeps trying.', 'shoal status --node OTHER']]);
-  byId('main').className = 'stale';
+  verdict = ['bad', 'No data from this node', [[`${reason} This page keeps trying.`],
+    ...(shown ? otherNodes(shown) : /** @type {Line[]} */ ([
+      ['Other nodes may be serving:', 'shoal status --node OTHER']]))]];
+  showVerdict(verdict);
+  showAge('stale');
 }
 
 /** @returns {Promise<Answer | string>} the answer, or why there is none */
@@ -133,14 +172,15 @@ async function ask() {
   }
 }
 
-let paused = false;
+let timer = 0;
 
 async function poll() {
   const answer = paused ? null : await ask();
-  setTimeout(poll, typeof answer === 'object' && answer?.cluster?.gathering ? GATHER_MS : POLL_MS);
-  if (paused || !answer) return;
-  if (typeof answer === 'string') showOutage(answer);
-  else showAnswer(answer);
+  clearTimeout(timer); // Resume polls at once, perhaps beside an earlier call.
+  timer = setTimeout(poll, typeof answer === 'object' && answer?.cluster?.gathering ? GATHER_MS : POLL_MS);
+  if (paused) showPause();
+  else if (typeof answer === 'string') showOutage(answer);
+  else if (answer) showAnswer(answer);
 }
 
 // An answer may be unreadable, for example after an upgrade of the node. Old numbers must not look like live ones.
@@ -148,6 +188,7 @@ window.onunhandledrejection = () => showOutage('This page cannot read its answer
 byId('pause').onclick = () => {
   paused = !paused;
   show('pause', paused ? 'Resume' : 'Pause');
+  poll();
 };
 byId('span').onclick = () => {
   showsDay = !showsDay;

@@ -85,7 +85,9 @@ type Link = Numbers<'round_trip_ms' | 'bytes_per_s' | 'queue_ms' | 'lag_ms'>
   & Flags<'reported' | 'cut' | 'whole' | 'lag_known'> & { from: Region; to: Region };
 
 /** A line of the verdict. */
-type Line = [text: string, command?: string];
+type Line = [text: string | (Node | string)[], command?: string];
+
+type Verdict = [tone: Tone | 'paused', title: string, lines: Line[]];
 
 /** `value` gives NaN where there is none. */
 type Series = Texts<'name' | 'style'> & { value: (interval: Interval) => number };
