@@ -26,7 +26,7 @@ jobs:
       DEBEMAIL: ${{ github.repository_owner }}@users.noreply.github.com
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates docker.io git libatomic1
-      - uses: actions/setup-node@v6  # Debian's Node.js is too old. This one needs libatomic1.
+      - uses: actions/setup-node@v7  # Debian's Node.js is too old. This one needs libatomic1.
         with:
           node-version: 26
       - uses: actions/checkout@v7
