@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Shoal from source: the two programs, the libraries they need, and a shell and openssl for the script
-# that makes key, tokens and certificates. 24 MB, of which OpenSSL and iconv take a third each. It is linked
+# that makes key, tokens and certificates. 28 MB, of which OpenSSL and iconv take a third each. It is linked
 # dynamically, so that the programs share one copy. deploy/compose.yaml shows how it is run.
 # Its services need `sleep`, `nc` and `getent`, and `rm` is there to remove the files of a stopped node.
 #
 #   docker build -f deploy/Dockerfile -t shoal .
 
-FROM debian:bookworm-slim AS compiler
+FROM debian:trixie-slim AS compiler
 # BUILD_PGO=no builds sooner, and gives slower programs. With BUILD_TYPE=plain as well, the compiler
 # does not optimise at all, which is meant for tests. docker-compose 1.29 passes an unset variable as
 # an empty one, so the default of BUILD_TYPE stands below.
@@ -45,8 +45,8 @@ COPY deploy/portable-shoald /scripts/
 # in common-licenses. OpenSSL looks for the certificate authorities in
 # /usr/lib/ssl, and programs in Go, such as an added rclone, in /etc/ssl/certs.
 # ldd does not list the modules in gconv, which iconv loads when the tool converts a file to UTF-8.
-RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /usr/bin/getent \
-        /bin/dash /bin/nc /bin/rm /bin/sleep"; \
+RUN helpers="/usr/bin/openssl /usr/bin/getent /bin/dash /bin/nc /bin/rm /bin/sleep"; \
+    programs="/usr/bin/shoald /usr/bin/shoal $helpers"; \
     libraries=$(ldd $programs | grep -o '/[^ ]*\.so[^ ]*' | sort -u) && \
     mkdir -p /image/etc /image/usr/share/doc/shoal && \
     cp --parents --dereference $programs $libraries /image && \
@@ -58,11 +58,8 @@ RUN programs="/usr/bin/shoald /usr/bin/shoal /usr/bin/openssl /usr/bin/getent \
     ln -s /usr/lib/ssl/cert.pem /image/etc/ssl/certs/ca-certificates.crt && \
     : >/image/usr/lib/ssl/openssl.cnf && \
     cp /src/deploy/LICENSE /image/usr/share/doc/shoal/ && \
-    packages=$(for file in /bin/dash /bin/sleep /usr/bin/openssl /usr/bin/getent \
-            $(realpath /bin/nc $libraries); do \
-        dpkg-query -S "$file" "${file#/usr}" 2>/dev/null | head -n 1 | cut -d : -f 1; \
-    done | sort -u) && \
-    for package in $packages ca-certificates node-llhttp; do \
+    owners=$(dpkg-query -S $(realpath $helpers $libraries)) && \
+    for package in $(echo "$owners" | cut -d : -f 1 | sort -u) ca-certificates; do \
         cp --parents "/usr/share/doc/$package/copyright" /image && \
         dpkg-query -W -f '${Package} ${Version} ${source:Package}=${source:Version}\n' "$package" \
             >>/image/usr/share/doc/shoal/PARTS || exit; \

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The example application of deploy/compose.yaml. It is built from the root of the repository.
-FROM debian:bookworm-slim
+FROM debian:trixie-slim
 RUN apt-get update -qq && apt-get install -qq --no-install-recommends python3-msgpack
 COPY --chown=nobody:nogroup proto/client/python/shoal /app/shoal
 COPY --chown=nobody:nogroup deploy/cart/cart.py /app/

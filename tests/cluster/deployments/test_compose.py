@@ -39,7 +39,7 @@ pytestmark = [pytest.mark.compose, pytest.mark.timeout(3600)]
 
 VICTIMS = ['node2', 'node6']  # of different zones, so that every key keeps an owner
 USER = 7400
-IMAGE_BYTES_MAX = 24_800_000  # iconv's modules take 8.1 MB, OpenSSL 6.4, zstd 0.8, and the licences 0.3
+IMAGE_BYTES_MAX = 27_800_000  # OpenSSL takes 8.7 MB, iconv's modules 8.1, zstd 0.8, and the licences 0.7
 UNOPTIMISED_BYTES = 500_000  # what SHOAL_BUILD_TYPE=plain may add
 
 

@@ -17,7 +17,7 @@ import pytest
 from harness.cluster import environment, shoal, wait_until
 from harness.compose import (IMAGE, LABEL, NAMES, PAGE, PROJECT, SECOND_PAGE, ComposeReader, compose_project,
                              own_project)
-from harness.engine import BASE, ROOT, compose_command, last_line, run
+from harness.engine import ROOT, compose_command, last_line, release_of, run, skipped_if_missing
 from harness.last_release import GIT, LAST
 from harness.manual import read, snippet
 from harness.reader import ALIAS
@@ -141,7 +141,7 @@ def test_an_application_starts_if_the_nodes_refuse_the_service_that_waits(compos
     assert 'the nodes run, but this service cannot ask them' in said, said
 
 
-def vendor(reader):
+def vendor(composed, reader):
     """Puts the last release where the manual has the clone, as a link, and returns the link."""
     if run(*GIT, 'cat-file', '-e', LAST, check=False).returncode:
         pytest.skip("this needs git's history")
@@ -149,6 +149,8 @@ def vendor(reader):
     old.mkdir()
     run(*GIT, 'archive', '--output', f'{old}.tar', LAST)
     run('tar', '-xf', f'{old}.tar', '-C', old)
+    with skipped_if_missing():
+        composed.engine.need_base(release_of(old))
     clone.parent.mkdir()
     clone.symlink_to(old)
     reader.seconds = 3000  # That release is compiled.
@@ -169,7 +171,7 @@ def through_gateway(key, value=None):
 
 def test_a_small_project_upgrades_with_one_command_and_runs_until_then(composed, tmp_path):
     with own_project(tmp_path, 'shop') as reader:
-        clone = vendor(reader)
+        clone = vendor(composed, reader)
         reader.environment.update(COMPOSE_FILE=f'{clone}/deploy/compose-small.yaml', SHOAL_PORT_PREFIX='1')
         reader.must('docker compose up -d && docker compose cp cluster:/host/shoal .')
         reader.must('./shoal put orders first nails --consistency all')
@@ -195,7 +197,7 @@ def test_a_project_of_the_last_release_upgrades_its_nodes_first_and_keeps_its_ov
     with own_project(tmp_path, 'shop') as reader:
         def compose(words):
             return reader.must(f'docker compose {words}')
-        shop, clone = reader.cwd, vendor(reader)
+        shop, clone = reader.cwd, vendor(composed, reader)
         (shop / 'shoal-settings').mkdir()
         (shop / 'shoal-settings/shoald.conf').write_text(snippet(PAGE, 'ini'))
         (shop / 'compose.yaml').write_text('include: [.vendor/shoal/deploy/compose.yaml]\n')
@@ -355,8 +357,10 @@ def test_the_fixture_for_pytest_runs_a_throwaway_cluster_from_the_image(composed
 
 def test_a_throwaway_cluster_runs_inside_the_image_of_an_application(composed, tmp_path):
     recipe = snippet('deploy/manual/use/testing.md', 'dockerfile').replace('--from=shoal', f'--from={IMAGE}')
+    with skipped_if_missing():
+        base = composed.engine.need_base('bookworm')  # Its glibc is older than that of Shoal's image.
     (tmp_path / 'Dockerfile').write_text(
-        f'FROM {BASE}\n{recipe}RUN ln -s $SHOALD /usr/local/bin/shoald\nUSER nobody\n')
+        f'FROM {base}\n{recipe}RUN ln -s $SHOALD /usr/local/bin/shoald\nUSER nobody\n')
     image = run('docker', 'build', '--quiet', tmp_path).stdout.split()[-1]
     try:
         with subprocess.Popen(['docker', 'run', '--rm', '--interactive', '--network=none', image,

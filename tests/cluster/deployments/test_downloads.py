@@ -158,7 +158,7 @@ def test_the_portable_tool_converts_files_with_its_own_modules(programs, address
 def test_the_portable_programs_have_their_licences(programs):
     assert (programs / 'LICENSE').read_text() == LICENCE
     notices = list(programs.glob('usr/share/doc/*/copyright'))
-    assert {'libc6', 'libev4', 'libssl3', 'node-llhttp'} <= {path.parent.name for path in notices}
+    assert {'libc6', 'libev4t64', 'libssl3t64', 'libllhttp9.2'} <= {path.parent.name for path in notices}
     for notice in notices:
         for text in re.findall(r'/(usr/share/common-licenses/[\w.-]*\w)', notice.read_text()):
             assert (programs / text).exists(), (notice, text)

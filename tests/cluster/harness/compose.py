@@ -86,7 +86,8 @@ class ComposeReader(Reader):
 class Composed:
     """What the tests share."""
 
-    def __init__(self):
+    def __init__(self, engine):
+        self.engine = engine
         self.command = [*compose_command(), '-p', PROJECT, '-f', FILE]
         self.nodes = [Container(number) for number in NUMBERS]
         self.writers = []
@@ -188,10 +189,10 @@ def compose_project():
     # Optimising takes minutes, and the suite `release` builds with it.
     os.environ.setdefault('BUILD_PGO', 'no')
     os.environ.update(SHOAL_BUILD_TYPE=build_type, COMPOSE_PROJECT_NAME=PROJECT)
-    with engine_or_skip():
+    with engine_or_skip() as engine:
         if given := os.environ.get('TESTS_IMAGE'):
             run('docker', 'tag', given, IMAGE)
-        composed = Composed()
+        composed = Composed(engine)
         yield composed
         for writer in composed.writers:
             writer.over = True

@@ -7,6 +7,7 @@ import contextlib
 import ctypes
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -19,7 +20,6 @@ from harness.client_rules import CACHE
 from harness.cluster import Skipped, mounted
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-BASE = 'debian:bookworm-slim'  # what deploy/Dockerfile begins with
 MIRROR = 'http://deb.debian.org/debian/'
 SECURITY_MIRROR = MIRROR.rstrip('/') + '-security/'
 TABLES = ['filter', 'nat']
@@ -33,9 +33,8 @@ PR_SET_PDEATHSIG = 1
 MAKE_BASE = r'''set -e
 mount -t tmpfs tmpfs "$TMPDIR"
 apt-config dump | grep '^Acquire::' >"$TMPDIR/99host"
-mmdebstrap --variant=apt --format=tar --aptopt="$TMPDIR/99host" --dpkgopt=force-unsafe-io bookworm "$@"
+mmdebstrap --variant=apt --format=tar --aptopt="$TMPDIR/99host" --dpkgopt=force-unsafe-io "$@"
 '''
-BASE_ARCHIVE = CACHE / 'bookworm-with-updates.tar'
 
 _prctl = ctypes.CDLL(None).prctl
 
@@ -76,22 +75,27 @@ def compose_command():
     raise Missing('there is neither docker compose nor docker-compose')
 
 
-def make_base_archive(why_not_pulled):
-    if os.geteuid() != 0 or not shutil.which('mmdebstrap'):
-        raise Missing(f'{BASE} cannot be pulled ({why_not_pulled}), and making it takes root and mmdebstrap')
-    mirrors = run('apt-get', 'indextargets', '--format', '$(REPO_URI) $(RELEASE)',
-                  'Component: main', 'Identifier: Packages', check=False).stdout.splitlines()
-    # Debian's own image has the security updates too, and only they bring clang 22.
-    uris = {'bookworm': MIRROR, 'bookworm-security': SECURITY_MIRROR}
-    for suite, usual in uris.items():
-        uris[suite] = next((line.split()[0] for line in mirrors if line.endswith(f' {suite}')), usual)
-    sources = [f'deb {uri} {suite} main' for suite, uri in uris.items()]
+def release_of(tree: pathlib.Path) -> str:
+    """The release of Debian with which this tree's image begins, such as trixie."""
+    return re.search(r'^FROM debian:(\w+)-slim', (tree / 'deploy/Dockerfile').read_text(), re.M)[1]
+
+
+def mirror(label: str, usual: str) -> str:
+    """This machine's own mirror of an archive of Debian, which has the other releases too."""
+    uris = run('apt-get', 'indextargets', '--format', '$(REPO_URI)', f'Label: {label}', check=False).stdout
+    return next((uri for uri in uris.splitlines() if re.match(r'[\w+]+:/', uri)), usual)
+
+
+def make_base_archive(release: str, archive: pathlib.Path) -> None:
+    # Debian's own image has the security updates too, and only they bring clang 22 to Debian 12.
+    sources = [f'deb {mirror("Debian", MIRROR)} {release} main',
+               f'deb {mirror("Debian-Security", SECURITY_MIRROR)} {release}-security main']
     CACHE.mkdir(parents=True, exist_ok=True)
-    unfinished = BASE_ARCHIVE.with_suffix('.new')
+    unfinished = archive.with_suffix('.new')
     with tempfile.TemporaryDirectory(prefix='shoal-base-') as directory:
         run('unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-c',
-            MAKE_BASE, 'sh', unfinished, *sources, env={**os.environ, 'TMPDIR': directory})
-    unfinished.replace(BASE_ARCHIVE)
+            MAKE_BASE, 'sh', release, unfinished, *sources, env={**os.environ, 'TMPDIR': directory})
+    unfinished.replace(archive)
 
 
 @contextlib.contextmanager
@@ -117,7 +121,7 @@ class Engine:
         self.daemon = None
         self.directory = None
         self.mounts = contextlib.ExitStack()
-        self.base_made = False
+        self.bases_made = []
         self.saved = {}
 
     def __enter__(self):
@@ -129,15 +133,15 @@ class Engine:
                 run(ROOT / 'deploy/install-packages', 'engine')
             if not there:
                 self._bring()
-            self._need_base()
+            self.need_base(release_of(ROOT))
         except BaseException:
             self.__exit__()
             raise
         return self
 
     def __exit__(self, *_):
-        if self.base_made and not self.daemon:
-            run('docker', 'rmi', BASE, check=False)
+        if self.bases_made and not self.daemon:
+            run('docker', 'rmi', *self.bases_made, check=False)
         if self.daemon:
             self.daemon.terminate()
             try:
@@ -188,17 +192,22 @@ class Engine:
         if not self.bridge and shutil.which('ip'):
             run('ip', 'link', 'delete', BRIDGE, check=False)
 
-    def _need_base(self):
-        """Pulls what the image begins with, or makes it where it cannot be pulled."""
-        if run('docker', 'image', 'inspect', BASE, check=False).returncode == 0:
-            return
-        pulled = run('docker', 'pull', BASE, check=False)
+    def need_base(self, release: str) -> str:
+        """Pulls the image of this release of Debian, or makes it if that fails. Returns its name."""
+        base, archive = f'debian:{release}-slim', CACHE / f'{release}-with-updates.tar'
+        if run('docker', 'image', 'inspect', base, check=False).returncode == 0:
+            return base
+        pulled = run('docker', 'pull', base, check=False)
         if pulled.returncode == 0:
-            return
-        if not BASE_ARCHIVE.exists():
-            make_base_archive(last_line(pulled.stdout))
-        run('docker', 'import', BASE_ARCHIVE, BASE)
-        self.base_made = True
+            return base
+        if not archive.exists():
+            if os.geteuid() != 0 or not shutil.which('mmdebstrap'):
+                raise Missing(f'{base} cannot be pulled ({last_line(pulled.stdout)}), '
+                              'and making it takes root and mmdebstrap')
+            make_base_archive(release, archive)
+        run('docker', 'import', archive, base)
+        self.bases_made.append(base)
+        return base
 
 
 def may_install():
@@ -218,5 +227,5 @@ def skipped_if_missing():
 
 @contextlib.contextmanager
 def engine_or_skip():
-    with skipped_if_missing(), Engine(may_install()):
-        yield
+    with skipped_if_missing(), Engine(may_install()) as engine:
+        yield engine
