@@ -16,6 +16,16 @@ CUT_EVENTS = '''[...document.querySelectorAll('#events li > *')].filter((text) =
     return top < edge - 1 && bottom > edge + 1;
   }).map((text) => text.innerText)'''
 
+# Scrolls each table to its end. The first cell of each row must stay, and leave room for the others.
+HIDDEN_CELLS = '''[...document.querySelectorAll(':is(#nodes, #links, #levels) tr')].filter((row) => {
+    const card = row.closest('.card');
+    const before = row.firstChild.getBoundingClientRect().left;
+    card.scrollLeft = card.scrollWidth;
+    const { left, right } = row.firstChild.getBoundingClientRect();
+    card.scrollLeft = 0;
+    return Math.abs(left - before) > 1 || right > 0.6 * innerWidth;
+  }).map((row) => row.innerText)'''
+
 
 class Browser(webdriver.Chrome):
     def __init__(self, url):
@@ -38,6 +48,9 @@ class Browser(webdriver.Chrome):
         wait_until(f'{selector} shows {words}',
                    lambda: [meanwhile()] and self.execute_async_script(script, selector, words))
 
+    def text(self, selector):
+        return self.execute_script('return document.querySelector(arguments[0]).innerText', selector)
+
     def press(self, *keys):
         ActionChains(self).send_keys(*keys).perform()
 
@@ -54,7 +67,8 @@ class Page(Browser):
     def __init__(self, node):
         super().__init__(f'http://127.0.0.1:{node.admin_port}/')
 
-    def check(self, state):
+    def check(self, state, expected=None):
+        """The log may have only errors with the words in `expected`."""
         for width, scheme in VIEWS:
             self.resize(width, 700)
             self.prefer(scheme)
@@ -62,10 +76,11 @@ class Page(Browser):
             red = self.value('parseInt(getComputedStyle(document.body).backgroundColor.slice(4))')
             assert (red < 128) == (scheme == 'dark')
             assert not self.value(CUT_EVENTS)
+            assert not self.value(HIDDEN_CELLS)
             if directory := os.environ.get('SCREENSHOTS'):
                 self.resize(width, self.value('document.body.scrollHeight'))
                 self.save_screenshot(f'{directory}/{state}-{scheme}.png')
         assert not self.value('/undefined|NaN|null|∞/.exec(document.body.innerText)')
         assert not self.value('document.images.length')
         errors = self.get_log('browser')  # also each external resource, which the page's policy forbids
-        assert not errors, errors
+        assert all(expected and expected in error['message'] for error in errors), errors
