@@ -207,8 +207,8 @@ def test_a_new_cluster_without_transactions_may_have_buckets_of_its_own(cluster)
     backups.json('restore', '--bucket', 'b')
     assert registers(new) == SAVED and registers(new, 'locks') == {'leader': 'me'}
 
-    tool(new, 'drop', 'b', '--registers')
-    new.call('register_put', 'b', 'z2', 'own')
+    new.call('register_delete', 'b', 'a1')
+    new.call('register_put', 'b', 'z2', 'own')  # The backup has this bucket, so the register counts.
     backups.refuses(MIXES, 'restore', '--bucket', 'b', '--prefix', 'a')
     tool(new, 'drop', 'b', '--registers')
     wait_transactions([new])
