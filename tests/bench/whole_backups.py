@@ -197,13 +197,15 @@ def measure_waits(flags: argparse.Namespace) -> Iterator[bool]:
 
 def beside(kind: str, load: Load, programs: tuple[str, str],
            registers: int) -> tuple[list[Taken], list[Call], list[Call]]:
-    """Takes a full backup and an incremental one. Also returns the calls of the load, and the renewals."""
+    """Takes a full backup and an incremental one. Also returns the calls of the load, and the renewals.
+    Beside new keys it takes only the full one, because the next would not have the same work in both
+    releases: 0.15 has already saved half of the keys that came during the first."""
     with temporary_cluster() as cluster, ThreadPoolExecutor(1) as other:
         nodes, backups = start(cluster, registers, programs[0]), []
         if kind == 'absent':
             nodes.pop().kill()
         with sending(nodes, load) as calls, renewing(nodes[1], timeout_ms=200) as renewals:
-            for _ in range(2):
+            for _ in range(1 if load.request is distinct else 2):
                 second = other.submit(take, programs[1], cluster.directory / 'second', '--node',
                                       nodes[1].address) if kind == 'backup' else None
                 backups.append(take(programs[1], cluster.directory / 'first', '--node', nodes[0].address))
