@@ -10,7 +10,7 @@ It needs valkey-server, kvrocks, mongod and etcd on the PATH. If you have microm
 the first three from conda-forge into build/. On Debian, it unpacks the etcd of Debian 13 into build/etcd.
 
 Prints all figures and the ratios between the stores, and draws a chart of `ycsb`. With --publish, the chart
-and the summaries replace those of the manual. The defaults are those of the published run.
+and the summaries replace those of the manual.
 deploy/manual/reference/benchmarks.md has the settings of each store, and tests/bench/README.md the method."""
 import argparse
 import contextlib
