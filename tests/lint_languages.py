@@ -54,9 +54,6 @@ def check_go(_: pathlib.Path) -> Iterator[str]:
 
 def check_javascript(build: pathlib.Path) -> Iterator[str]:
     """The tools look for their packages beside the library, so they get a copy of it."""
-    if findings_of(ROOT, 'node', '-e', 'process.exit(Number(parseInt(process.versions.node) < 26))'):
-        yield 'the checks of JavaScript need Node.js 26 or later'
-        return
     copy = build / 'node-lint'
     shutil.rmtree(copy / 'lib', ignore_errors=True)
     shutil.copytree(CLIENTS / 'node', copy, dirs_exist_ok=True, ignore=shutil.ignore_patterns('node_modules'))
@@ -77,9 +74,17 @@ def check_javascript(build: pathlib.Path) -> Iterator[str]:
                       stdin=''.join(path.read_text() for path in scripts if path.parent == DASHBOARD))
 
 
+NODE_JS = 'Node.js 26 or later'
 # Each row has the program that must be installed, the suffixes of the language, and its checks.
 LANGUAGES = [('mypy', ('.py', '.toml'), check_python), ('go', ('.go',), check_go),
-             ('npm', ('.js', '.mjs', '.cjs', '.ts', '.cts'), check_javascript)]
+             (NODE_JS, ('.js', '.mjs', '.cjs', '.ts', '.cts'), check_javascript)]
+
+
+def is_installed(program: str) -> bool:
+    if program != NODE_JS:
+        return bool(shutil.which(program))
+    check = 'process.exit(Number(parseInt(process.versions.node) < 26))'
+    return is_installed('node') and is_installed('npm') and not findings_of(ROOT, 'node', '-e', check)
 
 
 def main(build: str, *changed: str) -> int:
@@ -87,7 +92,7 @@ def main(build: str, *changed: str) -> int:
     for program, suffixes, check in LANGUAGES:
         if changed and not any(name.endswith(suffixes) for name in changed):
             continue
-        if not shutil.which(program):
+        if not is_installed(program):
             print(f'lint leaves out the checks that need {program}, because this system lacks it')
             lacking = not changed
             continue

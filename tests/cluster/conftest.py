@@ -17,6 +17,7 @@ import random
 import shlex
 import shutil
 import signal
+import sys
 import tempfile
 import threading
 import time
@@ -55,8 +56,11 @@ def describe_build():
 describe_build()
 os.environ.setdefault('PYTHONHASHSEED', '0')  # the order of sets in workers, and in programs that tests start
 pytest.register_assert_rewrite('harness')
-from harness import call_filter, package_lists, seeds  # noqa: E402  They read the variables set above.
+# These modules read the variables set above.
+from harness import call_filter, node_version, package_lists, seeds  # noqa: E402
 from harness.cluster import LOOPS, Cluster, hidden  # noqa: E402
+
+sys.addaudithook(node_version.audit)
 
 
 def pytest_sessionstart():

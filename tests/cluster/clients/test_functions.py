@@ -186,6 +186,4 @@ def test_the_functions_of_node_js(cluster, node, patient_clients):
 
 
 def test_node_js_changes_no_number(cluster, node, patient_clients):
-    if execute(cluster.directory, 'node', '-p', 'typeof JSON.rawJSON').strip() != 'function':
-        pytest.skip('this Node.js lacks JSON.rawJSON, which exact numbers need; install Node.js 26')
     execute(cluster.directory, 'node', HERE / 'node_functions.mjs', 'numbers', node.address)

@@ -11,6 +11,7 @@ import pytest
 from harness.client_rules import behind_proxies, execute
 from harness.cluster import SLOW_S, wait_until
 from harness.node_client import PACKAGE, install_tools
+from harness.node_version import require_node_js
 from harness.proxy import WITHHOLD
 from harness.reloading import reload
 
@@ -64,6 +65,7 @@ def test_nothing_is_dropped_in_silence_and_contenders_take_turns(cluster):
 def test_a_watch_reports_outages_and_ends_with_its_cluster(cluster):
     node, = cluster.start('a')
     script, facts = pathlib.Path(__file__).with_name('node_mistakes.mjs'), {'nodes': [node.address]}
+    require_node_js()
     with subprocess.Popen(['timeout', str(2 * SLOW_S), 'node', script, 'outage', json.dumps(facts)],
                           stdout=subprocess.PIPE, text=True) as process:
         for line, step in ('0', node.kill), ('unreachable', node.start), ('back', node.kill):

@@ -18,6 +18,7 @@ import pytest
 from harness.client_rules import CLIENTS, behind_proxies, execute, fails
 from harness.cluster import SLOW_S, patiently, wait_until, wait_voting
 from harness.node_client import PACKAGE, install_tools
+from harness.node_version import require_node_js
 from harness.python_client import HOUR_MS, Awaiting, first_owner, shoal
 
 op = shoal.op
@@ -206,6 +207,7 @@ def node_js(nodes):
         print(json.dumps([ways, padding]), file=process.stdin, flush=True)
         return json.loads(process.stdout.readline())
 
+    require_node_js()
     command = ['timeout', str(8 * SLOW_S), 'node', SCRIPT, 'transfers', ','.join(it.address for it in nodes)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         yield transfers

@@ -21,6 +21,7 @@ UNCHECKED_MARKS = {'compose', 'compose_projects', 'kubernetes', 'manifests', 'de
 NOT_QUICK = {'slow', 'nightly', 'timed'}  # --quick leaves these tests of a quick file out
 # For the list `cluster`, tests/run unpacks these servers unless the machine has them.
 UNPACKED = {'nginx', 'haproxy', 'prometheus', 'promtool'}
+NODE_JS = {'node', 'npm'}  # No list has them, because Debian's are too old.
 
 _started = set()
 
@@ -116,7 +117,7 @@ def findings(path, programs, list_name):
     if not list_name or not shutil.which('dpkg-query'):
         return []
     used = dict(modules_of(path))
-    for program in programs:
+    for program in set(programs) - NODE_JS:
         file = shutil.which(program)
         if file and (list_name == 'quick' or os.path.basename(file) not in UNPACKED):
             used[f'the program {program}'] = file

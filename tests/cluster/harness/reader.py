@@ -25,6 +25,7 @@ import subprocess
 
 from harness.cluster import SLOW_S, wait_until
 from harness.manual import ROOT, read
+from harness.node_version import require_node_js
 
 CLIENT = ROOT / 'proto/client'
 TUTORIAL = 'deploy/manual/tutorial.md'
@@ -101,6 +102,8 @@ class Reader:
                       f'-o program && LD_LIBRARY_PATH={libraries} ./program')
             return
         interpreter = '/usr/bin/python3 -B' if name.endswith('.py') else 'node'
+        if interpreter == 'node':
+            require_node_js()
         promised = ''.join(re.findall(r'(?:print|console\.log)\(.*  (?:#|//) (.*\n)', text))
         output = self.must(f'{interpreter} {name}')
         assert output == promised, f'{text}\nprinted:\n{output}'

@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The status and the dashboard show what has healed the cluster, and one alarm for a partition."""
-import shutil
 
 from harness.admin import start_with_admin
-from harness.cluster import located, not_installed, shoal, wait_delivered, wait_until
+from harness.cluster import located, shoal, wait_delivered, wait_until
 from harness.verdict import answer_of, evaluated
 
 OWN_COUNTERS = {'hints_delivered': 'handed_off', 'read_repairs': 'repairs', 'records_fetched': 'fetched'}
@@ -40,8 +39,6 @@ def test_every_node_shows_the_repairs_of_all(cluster):
 
 
 def test_one_alarm_names_the_nodes_on_the_other_side(cluster):
-    if not shutil.which('node'):
-        raise not_installed('needs Node.js')
     nodes = start_with_admin(cluster, 'abcdef', zones=list('xyzxyz'))
     for node in nodes[3:]:
         node.kill()

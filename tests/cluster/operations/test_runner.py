@@ -4,10 +4,11 @@ import json
 import os
 import shutil
 import subprocess
+from unittest import mock
 
 import pytest
 
-from harness.cluster import Refused, hidden, hide_slowness, patiently
+from harness.cluster import Refused, Skipped, hidden, hide_slowness, patiently
 from harness.faults import preloading
 from harness.manual import ROOT
 
@@ -90,6 +91,18 @@ def test_a_linter_that_lacks_its_program_fails_only_in_ci(checkout):
     checkout.let(tidy='exit 77')
     assert checkout.run('tests/run tidy', 0)[0].endswith('1 skipped\n0 passed, 0 failed\n')
     assert checkout.run('TESTS_MISSING=fail tests/run tidy', 1)[0].endswith('0 passed, 1 failed\n')
+
+
+@pytest.mark.parametrize('version, missing, outcome', [
+    ('v25.9.0', 'skip', Skipped), (None, 'skip', Skipped), ('v18.20.4', 'fail', AssertionError)])
+def test_a_test_that_starts_an_old_node_js_is_skipped_except_in_ci(tmp_path, version, missing, outcome):
+    if version:
+        (tmp_path / 'node').write_text(f'#!/bin/sh\necho {version}\n')
+        (tmp_path / 'node').chmod(0o755)
+    with mock.patch.dict(os.environ, PATH=str(tmp_path), TESTS_MISSING=missing):
+        for program in 'node', 'npm':
+            with pytest.raises(outcome, match=r'needs Node.js \d+ or later, but'):
+                subprocess.run([program, '--version'])
 
 
 @pytest.mark.parametrize('kind', ['overloaded', 'slow'])

@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The dashboard's figures, and its verdict as the page's own code gives it in Node.js."""
-import shutil
 
 import pytest
 
 from harness.admin import ask, with_admin
 from harness.changes import LEAST_MEMORY, overfill
-from harness.cluster import free_block, free_port, not_installed, shoal, wait_until, wait_whole
+from harness.cluster import free_block, free_port, shoal, wait_until, wait_whole
 from harness.regions import delaying, found
 from harness.verdict import answer_of, evaluated, verdict_on_page
 
@@ -55,8 +54,6 @@ def wait_for_events(node, name, *kinds):
 
 @pytest.mark.nightly
 def test_the_dashboard_adds_up_the_nodes_and_is_healthy_only_when_nothing_is_stuck(cluster):
-    if not shutil.which('node'):
-        raise not_installed('needs Node.js')
     first, *_ = nodes = with_admin(cluster, 'abc')
     first.client_port, first.node_port = free_block(2), free_block(2)
     first.settings.update(loops=2, listen_client=first.address, listen_node=f'127.0.0.1:{first.node_port}')
@@ -97,8 +94,6 @@ def links_of(node):
 
 @pytest.mark.nightly
 def test_the_dashboard_shows_a_cut_between_two_other_regions(cluster):
-    if not shutil.which('node'):
-        raise not_installed('needs Node.js')
     with delaying(cluster, 20) as wan:
         ports = {name: free_port() for name in ('eu', 'us', 'ap')}
         eu, us, _ = nodes = [wan.add(name, name, n_max=1, listen_admin=f'127.0.0.1:{port}')
@@ -128,8 +123,6 @@ def test_the_colours_of_links_and_members_follow_the_advice_and_not_the_figures(
             return [...links.map((link) => linkState(real, links, link)[1]), stateOf(real, member)[0]];
         })()''')
 
-    if not shutil.which('node'):
-        raise not_installed('needs Node.js')
     assert states(('wan', 'eu'), ('memory', 'c')) == ['up', 'up', 'warn']
     assert states(('wan', 'us'), ('lag', 'us'), ('memory', 'b')) == ['full', 'lags', 'bad']
 
