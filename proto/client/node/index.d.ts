@@ -994,4 +994,6 @@ export class Client {
    * it first waits briefly for that, so await it before `process.exit()`. It never rejects.
    */
   close(): Promise<void>;
+  /** Closes the client at the end of a block with `await using`. */
+  [Symbol.asyncDispose](): Promise<void>;
 }

@@ -37,8 +37,7 @@ createInterface(process.stdin).on('line', async (line) => {
   }
   if (method === 'skip') { // lets time pass
     const before = performance.now.bind(performance);
-    // In Node.js 18, `now` cannot be assigned to.
-    Object.defineProperty(performance, 'now', { value: () => before() + args[0], configurable: true });
+    performance.now = () => before() + args[0];
     return say(id, 'done', {});
   }
   if (method === 'gets') { // enough for each of four nodes to have its turn

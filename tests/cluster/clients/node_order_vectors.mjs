@@ -11,7 +11,7 @@ const OPTIONS = [{ return_body: true }, {}, { dw: 1 }]; // for each number of TE
 
 let time = 0;
 const dateLead = Date.now() - performance.now();
-Object.defineProperty(performance, 'now', { value: () => time }); // Node.js 18 refuses an assignment.
+performance.now = () => time;
 Date.now = () => dateLead + time;
 globalThis.setTimeout = () => {}; // the rows say when a write expires
 

@@ -6,8 +6,7 @@ import { BadRequest, Client, MISSING } from '../../../proto/client/node/lib/clie
 const { indexes, queries } = JSON.parse(process.argv[2], (_, value) => /^\d{20}$/.test(value) ? BigInt(value) : value);
 const OPEN = { where: { status: 'open' }, orderBy: 'created' };
 const db = new Client(null, { timeoutMs: 30000 });
-// The codec JSON would need Node.js 26 for the tickets' ids. node_functions.mjs tests such numbers.
-const handle = db.bucket('tickets', { codec: { stringify: JSON.stringify, parse: JSON.parse }, consistency: 'quorum' });
+const handle = db.bucket('tickets', { codec: JSON, consistency: 'quorum' });
 
 async function all(entries) {
   const found = [];

@@ -100,7 +100,10 @@ async function waitingForALock() {
   equal([first.lost, first.token], [false, token]);
   await times(2, () => first.release());
   ok((await next).token > token && !first.lost);
-  await (await next)[Symbol.asyncDispose]();
+  {
+    await using second = await next;
+    equal(second.lost, false);
+  }
   equal(await text('lock'), undefined);
 }
 

@@ -8,7 +8,7 @@ import types
 
 import pytest
 
-from harness.client_rules import CLIENTS, behind_proxies
+from harness.client_rules import CLIENTS, behind_proxies, execute
 from harness.cluster import SLOW_S, environment, wait_until
 
 pytestmark = pytest.mark.quick
@@ -47,6 +47,18 @@ process.on('SIGINT', async () => {
 });
 db.lock('b', 'k', { ttlMs: 600000, signal: stop.signal }).then((lock) => lock.release()).catch(() => {});
 """
+BLOCK = """
+import { equal, rejects } from 'node:assert/strict';
+import { Client } from './node/lib/client.js';
+let closed;
+await rejects(async () => {
+  await using db = closed = new Client(process.argv[1], { timeoutMs: 30000 });
+  await using lock = await db.lock('b', 'k', { ttlMs: 600000 });
+  equal(lock.lost, false);
+  throw new RangeError();
+}, RangeError);
+await rejects(closed.ping(), { code: 'closed' });
+"""
 PROGRAMS = ([sys.executable, '-B', '-c', THREADS], [sys.executable, '-B', '-c', TASKS],
             ['node', '--input-type=module', '-e', NODE_JS])
 
@@ -82,3 +94,9 @@ def test_a_program_that_is_stopped_leaves_no_lock(cluster):
             stop_during(proxy, command, held)
             assert proxy.heard('register_delete'), (command, held)
             wait_until('the lock is free', lambda: not proxy.node.call('register_get', 'b', 'k')['version'])
+
+
+def test_await_using_frees_a_lock_and_then_closes_its_client(cluster, patient_clients):
+    node, = cluster.start('a')
+    execute(CLIENTS, 'node', '--input-type=module', '-e', BLOCK, node.address)
+    assert not node.call('register_get', 'b', 'k')['version']

@@ -58,6 +58,7 @@ import { throwaway } from 'shoal-client/testing';
 export const read: Promise<Read> = new Client().get('b', 'k');
 export const same: Promise<Client> = throwaway().then(({ client }) => client);
 export const isConflict = (error: unknown) => error instanceof Conflict;
+export async function briefly() { await using db = new Client(); return await db.ping(); }
 // @ts-expect-error: the types are real, and not `any`
 new Client().get('b');
 

@@ -309,6 +309,10 @@ export class Client {
     this.#cluster.close();
   }
 
+  [Symbol.asyncDispose]() {
+    return this.close();
+  }
+
   /** @param {[Data, Data]?} names @param {Options} options */
   #request(names, options) {
     return new Request(this.#cluster, names, options, this.#timeoutMs, this.#onRequest);

@@ -66,7 +66,7 @@ function replacer(field, converted) {
   if (typeof value === 'number' && !Number.isFinite(value)) {
     throw new TypeError(`${field ? `the field '${field}'` : 'the value'} is ${value}, which JSON does not have`);
   }
-  return needsReplacer(value) ? /** @type {any} */ (JSON).rawJSON(numberText(value)) : value;
+  return needsReplacer(value) ? JSON.rawJSON(numberText(value)) : value;
 }
 
 /** @param {string} _ @param {unknown} value @param {any} [context] */

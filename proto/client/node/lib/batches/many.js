@@ -69,7 +69,7 @@ function checkForContexts(entries) {
 function winnersOf(rows, { overwrite, lww }) {
   /** @type {Map<string, Row>} */
   const last = new Map();
-  return [...rows].reverse().map((row) => {
+  return rows.toReversed().map((row) => {
     const { name } = row;
     if (!last.has(name) && (lww || (overwrite && !('context' in row.own)))) last.set(name, row);
     return last.get(name) ?? row;

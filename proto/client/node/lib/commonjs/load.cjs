@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Jest with its default settings, and Node.js before 20.19, cannot require an ES module. For them, this
+// Node.js can require an ES module, but Jest with its default settings cannot. For Jest, this
 // file rewrites the package's imports and exports as it loads them, which saves a build step and a second
 // copy of the code. It knows only the forms that lib/ uses, and the modules must not import in a circle.
 const { readFileSync } = require('node:fs');

@@ -42,7 +42,7 @@ function expiryOf(items, isPlain) {
     const before = ends.get(id)?.kind === item.kind ? ends.get(id).end : 0;
     ends.set(id, { name, kind: item.kind, end: Math.max(before, item.expiresMs ?? Infinity) });
   }
-  return new Map([...ends.values()].filter(({ end }) => end < Infinity).map(({ name, end }) => [name, end]));
+  return new Map(ends.values().filter(({ end }) => end < Infinity).map(({ name, end }) => [name, end]));
 }
 
 /**
