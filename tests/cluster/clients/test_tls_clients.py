@@ -165,6 +165,15 @@ def test_all_clients_take_the_same_files(cluster):
         given(words, ca, certificate)
 
 
+def test_node_js_trusts_an_intermediate_authority_without_its_root_and_siblings(cluster):
+    root = Authority(cluster.directory)
+    middle, sibling = Authority(cluster.directory, root), Authority(cluster.directory, root)
+    node = cluster.add('a', **middle.issue().settings).start()
+    wait_until('it serves', lambda: 'info serving' in node.log())
+    assert with_node_js(node.address, {}, ca_file=middle.file) == 'ok'
+    assert 'unknown authority' in with_node_js(node.address, {}, ca_file=sibling.file)
+
+
 @pytest.mark.nightly
 def test_nodes_from_the_layout_are_verified_under_their_own_names(cluster):
     """Node c has a valid certificate for the name of the first node, but not for its own."""

@@ -9,7 +9,6 @@ import { checkServerIdentity, connect, createSecureContext } from 'node:tls';
 const FILE_BYTES_MAX = 1 << 20;
 const SIGNED_DATA = Buffer.from('06092a864886f70d010702', 'hex'); // the type of content that begins PKCS #7
 const IS_PKCS7 = "is PKCS #7 (.p7b): convert it with 'openssl pkcs7 -print_certs'";
-const TRUSTED_FOR_SERVERS = Buffer.from('300c300a06082b06010505070301', 'hex'); // as `openssl x509 -addtrust`
 const UNKNOWN_AUTHORITY =
   'has a certificate from an unknown authority: no CA file was given for it, or the chain is incomplete';
 const BROKEN_OFF = 'before secure TLS connection'; // Node.js's words for it
@@ -89,18 +88,6 @@ function certificatesOf(path, text) {
   throw new TypeError(`${path} ${fault}`);
 }
 
-/**
- * Node.js 18 trusts an intermediate authority without its root only if it is marked. Bun cannot read that mark.
- * @param {string} block
- */
-function trusted(block) {
-  const certificate = new X509Certificate(block);
-  if ('bun' in process.versions) return block;
-  if (block.startsWith('-----BEGIN TRUSTED') || certificate.checkIssued(certificate)) return block;
-  const text = Buffer.concat([certificate.raw, TRUSTED_FOR_SERVERS]).toString('base64').replace(/.{1,64}/g, '$&\n');
-  return `-----BEGIN TRUSTED CERTIFICATE-----\n${text}-----END TRUSTED CERTIFICATE-----\n`;
-}
-
 /** @param {string} certificateFile @param {string} keyFile */
 function readOwn(certificateFile, keyFile) {
   const text = readFile(certificateFile);
@@ -127,7 +114,8 @@ function load([authorities, certificate, key]) {
   return createSecureContext({
     minVersion: 'TLSv1.2',
     ...certificate ? readOwn(certificate, key || certificate) : {},
-    ca: authorities ? certificatesOf(authorities, readFile(authorities)).map(trusted) : undefined,
+    // The file may have an intermediate authority without its root.
+    ...authorities && { ca: certificatesOf(authorities, readFile(authorities)), allowPartialTrustChain: true },
   });
 }
 
