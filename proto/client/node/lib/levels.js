@@ -68,6 +68,11 @@ export function namesQuorum(options) {
   return OF_LEVEL.some((name) => name in options);
 }
 
+/** Whether the caller has named a level or a quorum at which one replica may answer a get. @param {Options} options */
+export function readsOneReplica({ consistency, n, r = LEVELS[consistency]?.[0] }) {
+  return [n, r].some((quorum) => quorum === 1 || quorum === 'one');
+}
+
 /** @param {number | string} quorum @param {number} replicas */
 function sizeOf(quorum, replicas) {
   if (typeof quorum !== 'string') return quorum;

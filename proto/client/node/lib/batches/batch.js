@@ -12,6 +12,7 @@ import { contextOf, deletedNothing, mayPass, readOf, splitForContext } from '../
 
 // With the limit of the schedule, a connection has fewer than the 1,024 keys at which a node stops reading it.
 const KEYS_MAX = 500;
+const BULK_KEYS = 100; // of the whole call
 const BYTES_MAX = 256 << 10;
 const ELEMENT_BYTES_MAX = 64 << 10;
 const CONTEXT_BYTES_MAX = 4096; // for those that the batch reads, so that its write stays far below a request's limit
@@ -43,7 +44,7 @@ export class Batch {
     this.#options = slice.optionsOf(first);
     this.#request = slice.lead.part(first.key, { ...this.#options });
     this.turn = turn;
-    this.isBulk = slice.call.isBulk;
+    this.isBulk = slice.call.size >= BULK_KEYS;
     /** If the method may read first, this holds for all of its keys or for none. */
     this.hasContexts = 'context' in first.own;
   }

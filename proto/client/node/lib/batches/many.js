@@ -3,7 +3,7 @@
 import { inspect } from 'node:util';
 import { isUint8Array } from 'node:util/types';
 import { Row } from './row.js';
-import { BULK_KEYS, collector, sendRows } from './slice.js';
+import { collector, sendRows } from './slice.js';
 import { isContext } from '../contexts.js';
 import { withCounts } from '../counts.js';
 import { ShoalError, errorOf, warn } from '../errors.js';
@@ -168,7 +168,7 @@ export async function many(newRequest, method, bucket, given, options) {
   if (rows.length === 0) return [];
   /** @type {ManyCall} */
   const call = {
-    newRequest: (key) => newRequest([name, key], { ...shared }), method, options: shared, isBulk: rows.length >= BULK_KEYS,
+    newRequest: (key) => newRequest([name, key], { ...shared }), method, options: shared, size: rows.length,
     readsFirst: method === 'delete' || Boolean(shared.overwrite),
   };
   const first = call.newRequest(rows[0].key);

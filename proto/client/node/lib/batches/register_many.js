@@ -4,7 +4,7 @@ import { ShoalError, errorOf } from '../errors.js';
 import { refuseOwnWrite } from '../functions.js';
 import { several, settle, throwIfFailed } from './many.js';
 import { Row } from './row.js';
-import { BULK_KEYS, sendRows } from './slice.js';
+import { sendRows } from './slice.js';
 import { checkTimeout, protocolOptions, toBytes, toInt64 } from '../options.js';
 import { RegisterWrite } from '../register_write.js';
 
@@ -90,7 +90,7 @@ export async function manyRegisters({ newRequest, callers }, method, resultOf, b
   /** @type {ManyCall} */
   const call = {
     newRequest: (key) => newRequest([name, key], { ...unconditional }), method, options: unconditional,
-    isBulk: items.length >= BULK_KEYS, resultOf, newWrite: caller && (() => new RegisterWrite(callers, caller)),
+    size: items.length, resultOf, newWrite: caller && (() => new RegisterWrite(callers, caller)),
   };
   const inDoubt = new Set();
   const results = await settle(items, (slice) => caller ? writeInOrder(call, slice, inDoubt) : sendRows(call, slice));

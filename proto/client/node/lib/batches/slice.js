@@ -12,12 +12,11 @@ import { Batch, fitsBatch } from './batch.js';
 /** @import { Request } from '../request.js' */
 /** @import { Row } from './row.js' */
 /**
- * What the keys of a call have in common. `method` is that of a single key. Only registers have the last two.
- * @typedef {{newRequest(key: Buffer): Request, method: string, options: Options, isBulk: boolean, readsFirst?: boolean,
+ * What the keys of a call have in common. `method` is that of a single key, and `size` counts the keys.
+ * Only registers have the last two.
+ * @typedef {{newRequest(key: Buffer): Request, method: string, options: Options, size: number, readsFirst?: boolean,
  *   resultOf?: (answer: Answer) => unknown, newWrite?: () => RegisterWrite}} ManyCall
  */
-
-export const BULK_KEYS = 100;
 
 /**
  * Returns the result or the error of each row. It does not send those again that have begun.
@@ -107,7 +106,7 @@ export class Slice {
   /** @param {Row[]} rows */
   #divide(rows) {
     const { method, readsFirst } = this.call;
-    const { turn, routeOf } = this.lead.routes(method, rows.length);
+    const { turn, routeOf } = this.lead.routes(this.call, rows.length);
     /** The batch that is being filled, by its route. @type {Map<string, Batch>} */
     const filling = new Map();
     for (const row of rows) {
