@@ -325,7 +325,7 @@ suite_redis()
     quietly npm install --prefix build/npm --omit=optional --ignore-scripts ioredis@6.2.0 redis@6.4.0 \
         connect-redis@11.0.0 express@5.3.0 express-session@1.19.0 express-rate-limit@8.7.6 \
         rate-limit-redis@6.0.2 rate-limiter-flexible@11.10.0 redlock@5.0.0-beta.2 redis-semaphore@6.0.0 \
-        fastify@5.12.10 @fastify/rate-limit@11.3.1 keyv@6.3.0 @keyv/redis@6.3.0 cache-manager@7.2.12
+        fastify@5.12.13 @fastify/rate-limit@11.3.1 keyv@6.3.0 @keyv/redis@6.3.0 cache-manager@8.0.1
     if [[ ! -e build/conda/bin/flask ]] && command -v micromamba >/dev/null; then
         rm -rf build/conda
         quietly micromamba create -y -p "$PWD/build/conda" -c conda-forge valkey-server django redis-py \
