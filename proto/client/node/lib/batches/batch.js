@@ -2,7 +2,7 @@
 // The keys of a call that go to one node, as one request. It reads their contexts first where a single write would.
 // A key that fails in a way that may pass goes on as a request of its own, under the usual rules.
 import { asShoalError, errorOf, withNumbers } from '../errors.js';
-import { contextOf, deletedNothing, mayPass, readOf, splitForContext } from '../request.js';
+import { contextOf, deletedNothing, mayPass, newRequestId, readOf, splitForContext } from '../request.js';
 
 /** @import { Answer } from '../connection.js' */
 /** @import { Options } from '../options.js' */
@@ -76,7 +76,8 @@ export class Batch {
       options = await this.#readContexts(call, options);
     }
     if (this.#rows.length === 0) return;
-    const answers = await call(method, options, this.#rows.map((row) => this.#elementOf(row)));
+    const unixMs = request.unixMs();
+    const answers = await call(method, options, this.#rows.map((row) => this.#elementOf(row, unixMs)));
     const results = answers.map((answer) => answer.error ? undefined
       : resultOf ? resultOf(answer) : method === 'get' ? readOf(answer) : request.written(answer));
     this.#rows.splice(0).forEach((row, index) => {
@@ -85,12 +86,12 @@ export class Batch {
     });
   }
 
-  /** Gives a write its request id, which all its attempts keep. @param {Row} row */
-  #elementOf(row) {
+  /** Gives a write its request id, which all its attempts keep. @param {Row} row @param {number} unixMs */
+  #elementOf(row, unixMs) {
     const { method, newWrite } = this.#slice.call;
     if (method === 'get' || method === 'register_get') return row.key;
     row.write = newWrite?.();
-    row.id = row.write ? row.write.id(this.#request.unixMs()) : this.#request.newId();
+    row.id = row.write ? row.write.id(unixMs) : newRequestId(unixMs);
     const own = row.context === undefined ? { request_id: row.id, ...row.own } : { request_id: row.id, context: row.context };
     return row.value ? [row.key, row.value, own] : [row.key, own];
   }
