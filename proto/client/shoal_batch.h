@@ -16,7 +16,8 @@
  *
  * Each key is a request of its own, with its own quorum, timeout and reply, and is repeated by the
  * rules in shoal.h. Nothing is atomic. The handle only sends the requests together: as one batch
- * for each node. */
+ * for each node. A call that gets at most 16 keys sends them all to one node, unless its level lets
+ * one replica answer (manual/use/batches.md). */
 #pragma once
 
 #ifndef SHOAL_MUST_CHECK

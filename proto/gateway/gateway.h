@@ -88,6 +88,7 @@ struct gateway {
     size_t memory;        /* `input`, `output`, `unsent` and `held` of all connections */
     size_t handle_memory; /* the memory of libshoal's handles, as the driver has measured it */
     unsigned connection_count, spare_count, tenant_count;
+    unsigned joint_gets; /* HTTP batches whose gets are under way as one batch (http/batch.c) */
 
     struct redis_keys *redis; /* what the Redis connections share */
     /* The state of Lua and the cached scripts, which outlive the Redis connections. It is NULL

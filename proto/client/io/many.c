@@ -3,6 +3,7 @@
 
 #include "proto/base/memory.h"
 #include "proto/client/io/handle.h"
+#include "proto/client/lib/for_tool.h"
 #include "proto/client/lib/reply.h"
 
 #include <errno.h>
@@ -85,6 +86,8 @@ static int prepare(struct many *many)
     }
     if (writes)
         order_by_name(many);
+    else
+        handle_expect_gets(many->shoal, many->count);
     return 0;
 }
 

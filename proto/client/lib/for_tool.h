@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Settings of a handle that only the tool uses. The shared library does not export them. */
+ * Functions of a handle for the tool and its gateway. The shared library does not export them. */
 #pragma once
 
 #include "proto/client/shoal.h"
@@ -12,3 +12,6 @@ void handle_speak_of_one_node(struct shoal *shoal);
 /* Makes the handle take any ttl, and "" as a cluster's id that is not known yet. The tool and the
  * gateway check what their users type, and an import or a Redis command may have any expiry. */
 void handle_trust_arguments(struct shoal *shoal);
+/* Announces that the next `count` batched requests are the gets of one call. If they are few, they
+ * go to one node (batches/together.h). `shoal` may be NULL. */
+void handle_expect_gets(struct shoal *shoal, size_t count);

@@ -3,9 +3,12 @@
  * Many keys in one request. All items are checked before the first is sent, and each gets its own
  * result. */
 #include "proto/base/memory.h"
+#include "proto/client/lib/batches/together.h"
+#include "proto/client/lib/for_tool.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_batch.h"
 #include "proto/gateway/http/http.h"
+#include "proto/wire/rpc_batch.h"
 
 #include <stdlib.h>
 
@@ -32,6 +35,7 @@ struct http_batch {
     bool full;   /* the answer has no room for more results of that kind */
     /* A result did not fit into the memory budget, so the gets are repeated later. */
     bool dropped;
+    bool joint;                 /* its gets are under way as one batch of libshoal */
     bool in_doubt;              /* a write has failed and may apply */
     struct shoal_counts counts; /* the fewest owners and the most fallbacks of an item; -1: none */
     struct item items[];
@@ -152,6 +156,7 @@ static void on_item(struct gateway_call *call, struct shoal_reply *reply)
     }
     if (--batch->left > 0)
         return;
+    request->gateway->joint_gets -= batch->joint;
     if (batch->dropped && !call->connection->gone) {
         drop_results(batch);
         if (http_reserve(request, memory_of(batch), submit_all))
@@ -211,12 +216,24 @@ static bool keys_differ(struct http_request *request)
     return true;
 }
 
-/* Gets are sent one by one, because a node's answer to a batch of them can have 16 MiB, which the
- * gateway would have to receive whether it has room or not. */
+/* A node's answer to a batch of gets can have 16 MiB, which the gateway must receive and copy
+ * whether it has room or not. So only a few such batches are under way at a time, and all other
+ * gets are sent one by one. Those then share packets anyway, because there are many of them. */
+static bool may_get_jointly(const struct http_request *request)
+{
+    const struct gateway *gateway = request->gateway;
+    const struct http_batch *batch = request->batch;
+
+    return batch->count > 1 && batch->count <= TOGETHER_FEW_KEYS &&
+           batch->items[0].plain.method == SHOAL_GET &&
+           gateway->joint_gets < gateway_answer_max(gateway) / RPC_BATCH_ANSWER_SIZE_MAX;
+}
+
 static void submit(struct http_request *request, struct item *item)
 {
     const enum shoal_method method = item->plain.method - SHOAL_GET + SHOAL_REGISTER_GET;
     const bool reads = item->plain.method == SHOAL_GET;
+    const bool alone = reads && !request->batch->joint;
     struct shoal_register_request one = http_register_request(request, method);
 
     item->request = request;
@@ -224,7 +241,7 @@ static void submit(struct http_request *request, struct item *item)
     if (!request->options.registers) {
         if (!reads)
             http_toggle_id(http_plain_mask(&item->plain.options), item->plain.options.request_id);
-        GATEWAY_SUBMIT(&item->call, (reads ? shoal_submit : shoal_batch_submit), &item->plain);
+        GATEWAY_SUBMIT(&item->call, (alone ? shoal_submit : shoal_batch_submit), &item->plain);
         return;
     }
     one.key = item->plain.key;
@@ -232,7 +249,7 @@ static void submit(struct http_request *request, struct item *item)
     one.options.condition = item->has_version ? SHOAL_IF_MATCH : SHOAL_ALWAYS;
     one.options.version = (uint64_t)item->version;
     http_toggle_id(http_register_mask(&one), one.options.retry_of);
-    GATEWAY_SUBMIT(&item->call, (reads ? shoal_register_submit : shoal_register_batch_submit),
+    GATEWAY_SUBMIT(&item->call, (alone ? shoal_register_submit : shoal_register_batch_submit),
                    &one);
 }
 
@@ -244,6 +261,10 @@ static void submit_all(struct http_request *request)
     batch->failed = batch->size = 0;
     batch->full = batch->dropped = false;
     batch->counts.owners = batch->counts.fallbacks = -1;
+    batch->joint = may_get_jointly(request);
+    request->gateway->joint_gets += batch->joint;
+    if (batch->joint)
+        handle_expect_gets(gateway_handle(request->call.connection), batch->count);
     for (size_t i = 0; i < batch->count; i++)
         submit(request, &batch->items[i]);
     if (batch->count == 0)

@@ -57,8 +57,9 @@ bool gather_may_join(const struct link *link, const struct pending *pending)
     /* Whether a new write has to read first is decided only when it is sent. */
     const bool may_read = pending->read != READ_NONE;
 
-    return is_open_for(link, pending->request.method, pending->request.bucket) ||
-           (may_read && is_open_for(link, RPC_GET, pending->request.bucket));
+    return link->batch.few_id == pending->few_id &&
+           (is_open_for(link, pending->request.method, pending->request.bucket) ||
+            (may_read && is_open_for(link, RPC_GET, pending->request.bucket)));
 }
 
 static bool fits_open_batch(const struct link *link, const struct rpc_request *request)
@@ -127,14 +128,16 @@ static void add_key(struct link *link, const struct rpc_request *request)
     buffer_append(&link->batched, &gathered, sizeof(gathered));
 }
 
-void gather_write(struct client_turn *turn, struct link *link, const struct rpc_request *request)
+void gather_write(struct client_turn *turn, struct link *link, const struct rpc_request *request,
+                  uint64_t few_id)
 {
     if (request->value.size + request->options.context.size > VALUE_SIZE_MAX) {
         dispatch_write(turn, link, request);
         return;
     }
-    if (!fits_open_batch(link, request))
+    if (!fits_open_batch(link, request) || link->batch.few_id != few_id)
         open_batch(turn, link, request);
+    link->batch.few_id = few_id;
     add_key(link, request);
     health_note_bulk(link, HEALTH_BATCH_KEY_SIZE, turn->now_us);
 }

@@ -16,8 +16,9 @@ struct link *gather_open_link(const struct endpoints *endpoints, unsigned index)
  * bucket. */
 bool gather_may_join(const struct link *link, const struct pending *pending);
 /* Works like dispatch_write, but adds the request to a batch. The request is sent alone if it is
- * large. */
-void gather_write(struct client_turn *turn, struct link *link, const struct rpc_request *request);
+ * large. A batch is answered when its slowest key is, so each `few_id` gets batches of its own. */
+void gather_write(struct client_turn *turn, struct link *link, const struct rpc_request *request,
+                  uint64_t few_id);
 /* Takes the answer to a batch. If it is malformed, the link gets a `refusal`. */
 void gather_answer(struct client_turn *turn, unsigned index, struct link *link,
                    const struct rpc_response *response);

@@ -8,6 +8,31 @@ enum {
     APART_US = 1000, /* the most time between the submissions of two neighbours in a call */
 };
 
+void together_expect_gets(struct client *client, size_t count)
+{
+    client->together.few_id = client->pending.serial + 1;
+    client->together.few_end = count <= TOGETHER_FEW_KEYS ? client->together.few_id + count : 0;
+}
+
+/* An owner then answers without asking another node, so the detour would only cost time. */
+static bool reads_one_replica(const struct rpc_options *options)
+{
+    const enum consistency level = options->consistency;
+
+    if ((options->set & RPC_OPTION_N) && options->n == 1)
+        return true;
+    if (options->set & RPC_OPTION_R)
+        return options->r == 1 || options->r == RPC_QUORUM_ONE;
+    return level == CONSISTENCY_ANY || level == CONSISTENCY_ONE || level == CONSISTENCY_LOCAL_ONE;
+}
+
+void together_mark(const struct client *client, struct pending *pending)
+{
+    if (pending->id < client->together.few_end && !pending_writes(pending) &&
+        !reads_one_replica(&pending->request.options))
+        pending->few_id = client->together.few_id;
+}
+
 void together_note_busy(struct client_turn *turn)
 {
     turn->client->together.until_us = turn->now_us + BUSY_US;
@@ -18,7 +43,7 @@ void together_note_sent(struct client_turn *turn, const struct pending *pending,
 {
     struct client_together *together = &turn->client->together;
 
-    together->link = turn->now_us < together->until_us ? link->id : 0;
+    together->link = pending->few_id || turn->now_us < together->until_us ? link->id : 0;
     together->submitted_us = pending->submitted_us;
 }
 
@@ -28,8 +53,8 @@ static bool belongs(const struct client_turn *turn, const struct pending *pendin
                     const struct link *link)
 {
     const uint64_t own_us = pending->submitted_us, last_us = turn->client->together.submitted_us;
-    const bool follows =
-        own_us == turn->now_us || MAX(own_us, last_us) - MIN(own_us, last_us) <= APART_US;
+    const bool follows = pending->few_id || own_us == turn->now_us ||
+                         MAX(own_us, last_us) - MIN(own_us, last_us) <= APART_US;
 
     return follows && pending->batched && pending->attempts == 0 &&
            turn->now_us < pending->deadline_us && gather_may_join(link, pending);
