@@ -289,7 +289,7 @@ static const struct {
     {"context", "get", "from an earlier get or put: the answer is no older than that"},
     {"context", "put", "from a get: replace only the values that it has read"},
     {"context", "del", "from a get: delete only the values that it has read"},
-    {"depth", "load", "requests under way on each connection (256)"},
+    {"depth", "load", "the most requests under way on each connection (512)"},
     {"file", "get-many", "take the keys from a file, one on each line"},
     {"accept", "gateway", "with `tls`: take tokens beyond loopback in plain text"},
     {"force", "backup", "accept that the cluster has far fewer keys than before"},

@@ -21,7 +21,7 @@
 #include <stdlib.h>
 
 enum {
-    DEPTH_DEFAULT = 256,
+    DEPTH_DEFAULT = 512,
     ERRORS_SHOWN = 3,
     ERRORS_TEXT_SIZE = 512,
     BATCH_ROWS_MAX = 1 << 17,
@@ -274,11 +274,14 @@ static int await_replies(struct load *load)
     return r;
 }
 
-/* Submits the put of one row, after waiting until the pipeline has room. */
+/* Submits the put of one row. A full pipeline is refilled only when it is half empty. Replacing
+ * each reply at once would make the batches ever smaller, and so each row costlier. */
 static int submit(struct load *load, size_t index)
 {
     const struct arguments *arguments = &load->tool->arguments;
-    const uint64_t depth = arguments->depth ? arguments->depth : DEPTH_DEFAULT;
+    const uint64_t depth =
+        (arguments->depth ? arguments->depth : DEPTH_DEFAULT) * arguments->connections;
+    struct shoal *shoal = load->tool->shoal;
     const struct entry *entry = load->batch[index];
     struct shoal_request request = {.method = SHOAL_PUT,
                                     .bucket = shoal_text(arguments->positional[0]),
@@ -286,18 +289,19 @@ static int submit(struct load *load, size_t index)
                                     .value = {entry->value.data, entry->value.size},
                                     .options = arguments->options,
                                     .tag = index};
-    int r;
+    int r = 0;
 
     if (entry->may_apply) {
         request.options.set |= SHOAL_OPTION_REQUEST_ID | SHOAL_OPTION_RETRY;
         request.options.retry = true;
         memcpy(request.options.request_id, entry->request_id, sizeof(entry->request_id));
     }
-    do {
-        const bool room = shoal_under_way(load->tool->shoal) < depth * arguments->connections;
-
-        r = room ? shoal_batch_submit(load->tool->shoal, &request, NULL) : SHOAL_E_FULL;
-    } while (r == SHOAL_E_FULL && (r = await_replies(load)) == 0);
+    if (shoal_under_way(shoal) >= depth) {
+        while (r == 0 && shoal_under_way(shoal) > depth / 2)
+            r = await_replies(load);
+    }
+    while (r == 0 && (r = shoal_batch_submit(shoal, &request, NULL)) == SHOAL_E_FULL)
+        r = await_replies(load);
     return r;
 }
 

@@ -76,3 +76,13 @@ def test_the_gateway_keeps_its_callers_gets_apart_and_few(cluster, budget_mib, j
         assert all(len(http.receive(200).json['results']) == 3 for http in callers)
         assert len(proxy.heard('get')) == 3 * (len(callers) - joint)
         assert batches([proxy]) == [('a', 3)] * joint
+
+
+def test_load_keeps_its_batches_large(cluster):
+    rows = 6000
+    proxies = behind_proxies(cluster)
+    done = shoal('--node', proxies[0].address, 'load', 'b', '-', '--timeout-ms', REQUEST_TIMEOUT_MS,
+                 stdin=''.join(f'k{number};v\n' for number in range(rows)))
+    assert done.returncode == 0, done
+    sizes = [count for _, count in batches(proxies, 'put_many')]
+    assert sum(sizes) == rows and len(sizes) < rows / 50, sizes
