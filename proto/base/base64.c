@@ -5,16 +5,17 @@ static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 
 void base64_encode(struct bytes bytes, struct buffer *ret_text)
 {
+    buffer_reserve(ret_text, (bytes.size + 2) / 3 * 4);
     for (size_t at = 0; at < bytes.size; at += 3) {
         const size_t left = bytes.size - at;
         const uint32_t group = (uint32_t)bytes.data[at] << 16 |
                                (left > 1 ? (uint32_t)bytes.data[at + 1] << 8 : 0) |
                                (left > 2 ? (uint32_t)bytes.data[at + 2] : 0);
+        const char text[] = {digits[group >> 18], digits[group >> 12 & 63],
+                             left > 1 ? digits[group >> 6 & 63] : '=',
+                             left > 2 ? digits[group & 63] : '='};
 
-        buffer_append_u8(ret_text, (uint8_t)digits[group >> 18]);
-        buffer_append_u8(ret_text, (uint8_t)digits[group >> 12 & 63]);
-        buffer_append_u8(ret_text, left > 1 ? (uint8_t)digits[group >> 6 & 63] : '=');
-        buffer_append_u8(ret_text, left > 2 ? (uint8_t)digits[group & 63] : '=');
+        buffer_append(ret_text, text, sizeof(text));
     }
 }
 

@@ -12,9 +12,8 @@ json_t *json_bytes(struct bytes bytes)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
 
-    buffer_reserve(&text, 1); /* jansson makes no string of NULL */
-    base64_encode(bytes, &text);
-    return json_stringn((const char *)text.data, text.size);
+    base64_encode(bytes, &text); /* It always allocates, and Jansson makes no string of NULL. */
+    return json_stringn_nocheck((const char *)text.data, text.size);
 }
 
 json_t *json_text(struct bytes text)
