@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lets harness/ways.py call the Node.js client. Each line of input is JSON with a call, a bucket, a key, the
 // call's options, and those of a handle or null. The output is that of libshoal_levels.c.
-// In a batch, spaces separate several keys.
 import assert from 'node:assert/strict';
 import { createInterface } from 'node:readline';
 import { Client, ShoalError } from '../../../proto/client/node/lib/client.js';
@@ -26,10 +25,9 @@ const CALLS = {
   set_add: (run, key, options) => run('changeSet', key, { add: 'v' }, options),
   set_remove: (run, key, options) => run('changeSet', key, { remove: 'v' }, options),
   map_set: (run, key, options) => run('changeMap', key, { set: { v: 'v' } }, options),
-  get_many: (run, key, options) => run('getMany', key.split(' '), options).then(last),
-  put_many: (run, key, options) => run('putMany', key.split(' ').flatMap((each) => [[each, 'u'], [each, 'v']]),
-    { ...options, overwrite: true }).then(last),
-  delete_many: (run, key, options) => run('deleteMany', key.split(' '), options).then(last),
+  get_many: (run, key, options) => run('getMany', [key], options).then(last),
+  put_many: (run, key, options) => run('putMany', [[key, 'u'], [key, 'v']], { ...options, overwrite: true }).then(last),
+  delete_many: (run, key, options) => run('deleteMany', [key], options).then(last),
   watch: (run, key, options) => last(run('watch', key, { ...options, waitMs: 0 })),
   list: (run, key, options) => last(run('list', { ...options, prefix: key })),
   scan: (run, key, options) => last(run('scan', options)),
@@ -44,7 +42,6 @@ const CALLS = {
 
 const REGISTER_CALLS = {
   register: (bucket, key, defaults) => db.bucket(bucket, defaults ?? {}).registers.add(key),
-  register_gets: (bucket, keys) => db.registers.getMany(bucket, keys.split(' ')),
   modify: (bucket, key) => db.registers.modify(bucket, key, (old) => String(old) === 'v' ? 'w' : 'v'),
   lock: async (bucket, key) => (await db.lock(bucket, key)).release(),
 };

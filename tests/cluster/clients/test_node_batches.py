@@ -116,3 +116,32 @@ def test_a_node_gets_fewer_keys_at_once_than_would_stop_it_from_reading(cluster,
     node, = cluster.start('a', loops=1)
     most = int(execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', UNDER_WAY, node.address))
     assert 512 <= most < node.call('hello')['limits']['connection_requests']
+
+
+def test_a_get_of_a_few_keys_is_one_batch_unless_one_replica_may_answer(cluster, patient_clients):
+    def batches(call, keys, method='get_many', **options):
+        """The node of each."""
+        forget(proxies)
+        call('b', keys, **options)
+        return [proxy.node.name for proxy in proxies for _ in proxy.heard(method)]
+
+    def owners(key):
+        return [each['name'] for each in proxies[0].node.call('locate', 'b', key)['owners']]
+
+    proxies = behind_proxies(cluster, 'abcdef')
+    # No node owns all of these.
+    strangers = [next(key for key in KEYS if proxy.node.name not in owners(key)) for proxy in proxies]
+    keys = strangers + KEYS[-10:]
+    with NodeClient(proxies[0].address) as db, NodeClient(proxies[0].address, consistency='one') as hasty:
+        for client in db, hasty:
+            client.put_many('b', [(key, 'v') for key in KEYS[:100]])  # so that it is connected to all nodes
+        for first, options in enumerate([{}, {'consistency': 'sloppy_quorum'}, {'r': 2}]):
+            node, = batches(db.get_many, keys[first:] + keys[:first], **options)
+            assert node in owners(keys[first]), options
+        assert len(batches(db.registers.get_many, keys, 'register_get_many')) == 1
+        assert len(batches(hasty.get_many, keys, r=2)) == 1
+        assert len(batches(hasty.get_many, keys)) > 1
+        for options in {'r': 1}, {'r': 'one'}, {'n': 1}, {'consistency': 'local_one'}:
+            assert len(batches(db.get_many, keys, **options)) > 1, options
+        assert len(batches(db.get_many, [*keys, 'one more'])) > 1
+        assert len(batches(db.delete_many, keys)) > 1, 'the read before a write goes to the owners'
