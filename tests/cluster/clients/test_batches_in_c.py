@@ -84,5 +84,6 @@ def test_load_keeps_its_batches_large(cluster):
     done = shoal('--node', proxies[0].address, 'load', 'b', '-', '--timeout-ms', REQUEST_TIMEOUT_MS,
                  stdin=''.join(f'k{number};v\n' for number in range(rows)))
     assert done.returncode == 0, done
-    sizes = [count for _, count in batches(proxies, 'put_many')]
-    assert sum(sizes) == rows and len(sizes) < rows / 50, sizes
+    for method in 'get_many', 'put_many':  # Each row is read first.
+        sizes = [len(params[1]) for params in heard(proxies, method)]
+        assert sum(sizes) == rows and len(sizes) < rows / 60, sizes
