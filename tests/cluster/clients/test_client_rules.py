@@ -132,6 +132,7 @@ def test_writes_go_to_the_best_owner_at_its_current_address(cluster, connect):
         moved.node.stop()
         moved.node.settings['advertise_client'] = moved.address
         moved.node.start()
+        wait_whole([proxy.node for proxy in proxies])  # Until then, it may refuse puts.
         wait_until('the new address is used', lambda: reaches(moved, b'k'))
 
 
@@ -143,7 +144,8 @@ def test_a_late_attempt_removes_nothing_newer(cluster, connect, patient_clients)
             best.node.call('put', 'b', 'k', 'first', {'w': 3})
             best.faults = {method: WITHHOLD}
             getattr(db, method)('b', 'k', *value, w=3, **options)
-            late, repeated = (params for proxy in proxies for params in proxy.heard(method))
+            # While no other node is connected yet, the client repeats the write at the same one.
+            late, *_, repeated = (params for proxy in proxies for params in proxy.heard(method))
             assert repeated[-1]['retry'] and repeated[-1]['request_id'] == late[-1]['request_id']
             assert 0 < late[-1]['deadline_ms'] - best.node.call('hello')['clock_ms'] <= REQUEST_TIMEOUT_MS
             best.node.call('put', 'b', 'k', 'newer', {'overwrite': True, 'w': 3})
