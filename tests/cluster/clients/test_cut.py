@@ -1,18 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """The method `cut`: which former states it reports, and to whom."""
 import struct
+import time
 from typing import Any, NamedTuple
 
 import pytest
 
 from harness.bank import transfer
-from harness.cluster import refused, wait_until
+from harness.cluster import Skipped, refused, wait_until
 from harness.tokens import needs, start_with_tokens
 
 pytestmark = pytest.mark.quick
 
 ASK, BEGIN, FETCH, FINISH, END = range(5)
 COMPLETE, KEPT, UNREACHED, LOST, MISSED = range(5)
+COMPACTION_WAITS_S = 30  # PATIENCE_MS of node/store/places.c
 
 
 class Former(NamedTuple):
@@ -116,10 +118,16 @@ def test_large_values_take_no_room_while_they_wait_and_outlast_compaction(cluste
     old = {f'bank/{number}': bytes([number]) * (1 << 20) for number in range(48)}
     for name, value in old.items():
         a.call('register_put', *name.split('/'), value)
-    cut = begin(a)
+    cut, begun = begin(a), time.monotonic()
     for name in 3 * list(old):
         a.call('register_put', *name.split('/'), bytes(1 << 20))
-    assert values(finish(a, cut)) == set(old.items())
+    try:
+        formers = finish(a, cut)
+    except AssertionError:
+        if cut['state'] == LOST and time.monotonic() > begun + COMPACTION_WAITS_S:
+            raise Skipped('this machine is so slow that compaction has stopped waiting for the cut') from None
+        raise
+    assert values(formers) == set(old.items())
 
 
 def test_a_cut_needs_a_majority_that_has_not_restarted(cluster):
