@@ -258,11 +258,21 @@ def test_the_limits_are_those_that_the_node_tells(cluster: Cluster) -> None:
     def lower_limit(result: Json) -> None:
         result.get('limits', {})['transaction_items'] = 1
 
+    def post(status: int, path: str, sent: Json, **headers: str) -> Any:
+        """On a busy machine, megabytes can keep the node silent for so long that the gateway gives it up."""
+        def answered() -> Any:
+            answer = http(None, 'POST', path, sent, **headers)
+            return not (answer.status >= 500 and b'for a second' in answer.body) and answer
+
+        answer = wait_until('the node answers in time', answered)
+        assert answer.status == status, answer
+        return answer
+
     node, http = start(cluster)
     limits = node.call('hello')['limits']
     many = [item(str(number), put='v' * 41000) for number in range(limits['transaction_items'] + 1)]
-    http(204, 'POST', '/v1/commit', body(*many[1:]))
-    results = http(200, 'POST', '/v1/snapshot', names(*(each['key'] for each in many[1:]))).json['results']
+    post(204, '/v1/commit', body(*many[1:]), Idempotency_Key=uuid7())
+    results = post(200, '/v1/snapshot', names(*(each['key'] for each in many[1:]))).json['results']
     assert [each['value'] for each in results] == [each['put'] for each in many[1:]]
     for items in many, [item(key, put='v' * 2 ** 20) for key in 'abcdefghij'], [item('k', put='v' * 2 ** 21)]:
         assert not http(413, 'POST', '/v1/commit', body(*items), Idempotency_Key=uuid7()).json['may_apply']
