@@ -9,6 +9,8 @@ TESTS_SEED replaces the fixed seed of the tests' random choices, and of their no
 TESTS_LOOPS gives nodes this many loops, up to seven, unless their test names a number. It leaves out the
 tests that have the mark `one_loop`, or do not use the fixture `cluster`.
 TESTS_LEDGER names a file that gets a line for each test, which tests/runner/ledger.py sums up."""
+import fcntl
+import gc
 import itertools
 import json
 import os
@@ -67,6 +69,27 @@ def pytest_sessionstart():
     # A run that is terminated still removes its containers, mounts and directories.
     if threading.current_thread() is threading.main_thread():
         signal.signal(signal.SIGTERM, signal.default_int_handler)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_collection():
+    """What is collected stays until the end, so the garbage collector need not look at it."""
+    gc.disable()
+    yield
+    gc.freeze()
+    gc.enable()
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_make_collect_report(collector):
+    """All workers import all files at the same time. With this lock, only the first compiles each one, and
+    the others find it in __pycache__."""
+    if not isinstance(collector, pytest.Module) or sys.dont_write_bytecode:
+        yield
+        return
+    with collector.path.open() as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield
 
 
 def keep_tests_for_several_loops(config, items):
