@@ -73,12 +73,12 @@ def test_a_query_finds_what_a_get_shows_or_is_refused(cluster):
 
 
 def store(node, documents, registers):
-    values = {key: json.dumps(document) for key, document in documents.items()}
-    if not registers:
-        fill(node, 'b', values, w=3)
-        return
-    for key, value in values.items():
-        node.call('register_put', 'b', key, value)
+    """One at a time: on a busy machine, a burst of long arrays keeps owners silent for more than a second."""
+    for key, document in documents.items():
+        if registers:
+            node.call('register_put', 'b', key, json.dumps(document))
+        else:
+            node.call('put', 'b', key, json.dumps(document), {'lww': True, 'w': 3})
 
 
 @pytest.mark.parametrize('registers', [False, True])
