@@ -28,6 +28,26 @@ def connect(request):
     return {'python': shoal.Client, 'node': NodeClient}[request.param]
 
 
+@contextlib.contextmanager
+def connected_to_all(connect, proxies):
+    """A client that has a connection to each proxy, none of which has a fault or has heard a request yet.
+    A client that still dials the others would repeat a write at the same node, or give up after a second."""
+    def reaches_all():
+        db.put('other', str(next(keys)), 'v', lww=True)
+        return all(proxy.heard('put') for proxy in proxies)
+
+    def reset():
+        for proxy in proxies:
+            proxy.faults, proxy.requests = {}, []
+
+    keys = itertools.count()
+    reset()
+    with connect(proxies[0].address) as db:
+        wait_until('each node has got a put', reaches_all, steady=True)
+        reset()
+        yield db
+
+
 def test_values_contexts_and_mistakes(cluster, connect):
     node, = cluster.start('a')
     with connect(f' 127.0.0.1:{free_port()}, {node.address},') as db:
@@ -140,12 +160,11 @@ def test_a_late_attempt_removes_nothing_newer(cluster, connect, patient_clients)
     proxies = behind_proxies(cluster)
     best = proxies[0]
     for method, value, options in ('delete', [], {}), ('put', ['second'], {'overwrite': True}):
-        with connect(best.address) as db:
+        with connected_to_all(connect, proxies) as db:
             best.node.call('put', 'b', 'k', 'first', {'w': 3})
             best.faults = {method: WITHHOLD}
             getattr(db, method)('b', 'k', *value, w=3, **options)
-            # While no other node is connected yet, the client repeats the write at the same one.
-            late, *_, repeated = (params for proxy in proxies for params in proxy.heard(method))
+            late, repeated = (params for proxy in proxies for params in proxy.heard(method))
             assert repeated[-1]['retry'] and repeated[-1]['request_id'] == late[-1]['request_id']
             assert 0 < late[-1]['deadline_ms'] - best.node.call('hello')['clock_ms'] <= REQUEST_TIMEOUT_MS
             best.node.call('put', 'b', 'k', 'newer', {'overwrite': True, 'w': 3})
@@ -185,15 +204,15 @@ def test_troubled_nodes_are_avoided_and_errors_are_honest(cluster, connect, pati
     full = ['disk_full', 'no room', {'may_apply': False}]
     cut_off = ['unavailable', 'cut off', {'may_apply': True}]
     for fault in full, cut_off, b'HTTP/1.1 400', b'\xdd\xff\xff\xff\xff':
-        best.faults, best.requests = {'put': fault}, []
-        with connect(best.address) as db:
+        with connected_to_all(connect, proxies) as db:
+            best.faults = {'put': fault}
             for _ in range(2):
                 assert db.put('b', 'k', 'v', overwrite=True).siblings == 1
         assert len(best.heard('put')) == 1
-    proxies[1].faults = proxies[2].faults = {'put': full}
     for fault, kind in (full, 'Full'), (cut_off, 'Full'), (['overloaded', *full[1:]], 'Overloaded'):
-        best.faults = {'put': fault}
-        with connect(best.address) as db:
+        with connected_to_all(connect, proxies) as db:
+            best.faults = {'put': fault}
+            proxies[1].faults = proxies[2].faults = {'put': full}
             assert fails(kind, 'no room', db.put, 'b', 'k', 'v').may_apply == (fault is cut_off)
     best.faults = {}
     best.node.call('put', 'b', 'k', 'v', {'overwrite': True})
