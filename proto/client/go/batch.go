@@ -14,6 +14,7 @@ const (
 	batchKeysMax                   = 1000
 	batchBytesMax, elementBytesMax = 256 << 10, 64 << 10
 	elementBytesExtra              = 56 // about what a member takes beyond its size
+	fewKeys                        = 16 // a get of at most so many keys goes to one node (../LOAD.md)
 )
 
 // An Item is one key of a write of many keys. A delete ignores its Value, but warns of one that
@@ -449,13 +450,14 @@ type batch struct {
 func (b *batch) add(m *member) { b.members, b.bytes = append(b.members, m), b.bytes+m.size() }
 
 // group divides the members into batches. A write goes to its best owner. A read joins the batch of any
-// equally good owner, so that there are few batches. While the cluster is busy, every key joins the last
-// batch, whoever owns it (../LOAD.md).
+// equally good owner, so that there are few batches. In a get of a few keys, and while the cluster is busy,
+// every key joins the last batch, whoever owns it (../LOAD.md).
 func (r *request) group(l *layout, m *method, members []*member) (batches []*batch) {
 	ranks, turn := r.client.ranks(l, m), r.client.random()
 	filling := map[string]*batch{}
 	var owners []string
-	together := r.client.isStrained()
+	isFew := !m.writes && !r.halved && len(members) <= fewKeys && !r.options.readsOneReplica()
+	together := isFew || r.client.isStrained()
 	for _, each := range members {
 		if last := len(batches) - 1; together && last >= 0 && batches[last].bytes < batchBytesMax {
 			batches[last].add(each)

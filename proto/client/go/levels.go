@@ -73,6 +73,17 @@ func levelIndex(word string) (int64, *Error) {
 		"all, local_one, local_quorum, each_quorum and sloppy_quorum; got %q", word)
 }
 
+// readsOneReplica reports whether the caller has named a level or a quorum at which one replica may answer
+// a get.
+func (o *options) readsOneReplica() bool {
+	if o.has(optN) && o.quorum(optN) == 1 {
+		return true
+	} else if o.has(optR) {
+		return o.quorum(optR) == 1
+	}
+	return o.has(optConsistency) && levels[o.numbers[optConsistency]].nodes == 1
+}
+
 // spellOutLevel replaces the level by quorums, if a call names a quorum while its bucket or client
 // has a level. Nodes refuse the two together. It follows the rule by which a node applies the level
 // in a bucket's settings (node/env/quorums.c). SloppyQuorum is always replaced, because nodes before

@@ -77,7 +77,8 @@ class Protocol:
 
 
 class Python:
-    """With `defaults`, the call goes through a bucket handle that has them."""
+    """With `defaults`, the call goes through a bucket handle that has them. In a batch, spaces separate
+    several keys."""
     ARGUMENTS = {
         'get': lambda key: ('get', key, {}),
         'put': lambda key: ('put', key, 'v', {}),
@@ -89,9 +90,9 @@ class Python:
         'set_add': lambda key: ('change_set', key, {'add': 'v'}),
         'set_remove': lambda key: ('change_set', key, {'remove': 'v'}),
         'map_set': lambda key: ('change_map', key, {'set': {'v': 'v'}}),
-        'get_many': lambda key: ('get_many', [key], {}),
-        'put_many': lambda key: ('put_many', [(key, 'v')], {'overwrite': True}),
-        'delete_many': lambda key: ('delete_many', [key], {}),
+        'get_many': lambda keys: ('get_many', keys.split(' '), {}),
+        'put_many': lambda keys: ('put_many', [(key, 'v') for key in keys.split(' ')], {'overwrite': True}),
+        'delete_many': lambda keys: ('delete_many', keys.split(' '), {}),
         'watch': lambda key: ('watch', key, {'wait_ms': 0}),
         'list': lambda key: ('list', {'prefix': key}),
         'scan': lambda key: ('scan', {}),
@@ -120,6 +121,8 @@ class Python:
     async def _result(self, call, bucket, key, options, defaults):
         if call == 'register':
             result = self.db.bucket(bucket, **defaults or {}).registers.add(key)
+        elif call == 'register_gets':
+            result = self.db.registers.get_many(bucket, key.split(' '))
         elif call == 'modify':
             result = self.db.registers.modify(bucket, key, lambda old: 'w' if old == b'v' else 'v')
         elif call == 'lock':

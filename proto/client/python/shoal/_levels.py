@@ -67,6 +67,12 @@ def whole_level(options: Mapping[str, object]) -> str | None:
     return str(level) if level and options.keys().isdisjoint(OF_LEVEL) else None
 
 
+def reads_one_replica(options: Mapping[str, Any]) -> bool:
+    """Whether the caller has named a level or a quorum at which one replica may answer a get."""
+    nodes, _ = _LEVELS[options.get('consistency', 'local_quorum')]
+    return options.get('r', nodes) in (1, 'one') or options.get('n') == 1
+
+
 def spell_out_level(method: str, options: dict[str, Any], layout: Layout | None) -> None:
     """Changes the options of one request to a node, if their level is sloppy or stands beside a quorum."""
     if options['consistency'] != 'sloppy_quorum' and not any(name in options for name in OF_LEVEL):

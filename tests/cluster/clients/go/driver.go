@@ -129,7 +129,8 @@ func choices(lines *bufio.Scanner) {
 }
 
 // calls answers each line [call, bucket, key, options, defaults] with the outcome. A call "open"
-// has a URL in place of the bucket. A question mark after a code means ErrMayApply.
+// has a URL in place of the bucket. In a batch, spaces separate several keys. A question mark after a
+// code means ErrMayApply.
 func calls(lines *bufio.Scanner) {
 	var db *shoal.Client
 	if len(os.Args) > 2 {
@@ -201,7 +202,11 @@ func perform(db *shoal.Client, call, bucket, key string, opts, defaults []shoal.
 	replies, counters := shoal.Replies{Owners: -1, Fallbacks: -1}, map[string]int64{"n": 1}
 	written := func(w shoal.Written, err error) error { replies = w.Replies; return err }
 	changed := func(c shoal.Changed, err error) error { replies = c.Replies; return err }
-	items, prefixed := []shoal.Item{{Key: key, Value: value}}, append([]shoal.Option{shoal.Prefix(key)}, opts...)
+	keys, prefixed := strings.Split(key, " "), append([]shoal.Option{shoal.Prefix(key)}, opts...)
+	var items []shoal.Item
+	for _, each := range keys {
+		items = append(items, shoal.Item{Key: each, Value: value})
+	}
 	add := func() error { _, _, err := g.Add(ctx, key, 1, opts...); return err }
 	pair := []shoal.Name{g.Named(key), g.Named("a")} // The transactions move 1 from the second to the first.
 	transfer := []shoal.Op{shoal.OpAdd(g, key, 1), shoal.OpAdd(g, "a", -1)}
@@ -224,7 +229,7 @@ func perform(db *shoal.Client, call, bucket, key string, opts, defaults []shoal.
 		"map_reset": func() error {
 			return changed(b.ChangeMap(ctx, key, shoal.MapChange{Add: counters, Remove: []string{"n"}}, opts...))
 		},
-		"get_many":       func() error { return failure(b.GetMany(ctx, []string{key}, opts...)) },
+		"get_many":       func() error { return failure(b.GetMany(ctx, keys, opts...)) },
 		"put_many":       func() error { return failure(b.PutMany(ctx, items, append(opts, shoal.Overwrite())...)) },
 		"delete_many":    func() error { return failure(b.DeleteMany(ctx, items, opts...)) },
 		"watch":          func() error { return take(b.Watch(ctx, key, opts...), 1) },
@@ -233,6 +238,7 @@ func perform(db *shoal.Client, call, bucket, key string, opts, defaults []shoal.
 		"scan":           func() error { return take(b.Scan(ctx, opts...), 1000) },
 		"drop":           func() error { return failure(b.Drop(ctx, prefixed...)) },
 		"register_get":   func() error { return failure(g.Get(ctx, key, opts...)) },
+		"register_gets":  func() error { return failure(g.GetMany(ctx, keys, opts...)) },
 		"register_put":   func() error { return failure(g.Put(ctx, key, value, opts...)) },
 		"register_list":  func() error { return take(g.List(ctx, opts...), 1) },
 		"short_lock":     func() error { return failure(g.Lock(ctx, key, 100*time.Millisecond)) },
