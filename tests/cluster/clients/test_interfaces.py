@@ -36,6 +36,7 @@ APPENDED = [('shoal_transaction.h', '    bool hot;\n')]
 # The breaks that the changelog gives a step for. Empty this list after a release too.
 INTENDED = [
     '.drop takes limit by name', 'DropOptions has lost or changed',  # A drop takes no limit.
+    'pyproject.toml asks for 3.11',
 ]
 
 

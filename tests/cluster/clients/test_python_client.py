@@ -25,7 +25,7 @@ pytestmark = pytest.mark.quick
 
 PACKAGE = CLIENTS / 'python'
 PRECISE_TYPES = """
-from typing_extensions import assert_type
+from typing import assert_type
 import shoal
 seen = shoal.Client().read('b', 'k')
 assert_type(seen.value, None | int | set[bytes] | dict[bytes, bytes | int] | list[bytes])

@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterat
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
 
 from ._batches.many import key_names, put_rows, several
 from ._codec import decode, encode
@@ -22,7 +22,6 @@ from ._types import (DELETE, AddOptions, ChangedMap, ChangeOptions, Data, Decode
                      GetOptions, Index, ListOptions, Names, PutManyOptions, PutOptions, Puts, Read,
                      ScanOptions, Typed, TypedReadOptions, TypedValue, UpdateOptions, WatchOptions,
                      WriteOptions, Written)
-from ._typing import Unpack
 from ._watch import map_async
 
 if TYPE_CHECKING:

@@ -3,7 +3,7 @@
 import itertools
 import sys
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, TypeVar
+from typing import Any, Self, TypeVar
 
 import msgpack
 
@@ -14,7 +14,6 @@ from ._link import Link
 from ._options import split_options, to_amount, to_bytes
 from ._request import Call, Plan, Request
 from ._types import Answer, ChangedMap, Data, Fields, Names, Typed, counts_of, value_of
-from ._typing import Self
 
 _ITEMS_MAX = 8192
 _BYTES_MAX = 8 << 20  # of any request; the nodes check the limits of the key itself

@@ -10,12 +10,11 @@ import contextlib
 import math
 import weakref
 from collections.abc import Hashable
-from typing import Protocol
+from typing import Protocol, Self
 
 from ._errors import Timeout, Unavailable
 from ._steps import Returned, Steps
 from ._system import now
-from ._typing import Self
 
 STALL_S = 1.0  # a turn that runs a user's function passes to the next in line after this time
 

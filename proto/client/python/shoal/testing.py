@@ -4,10 +4,10 @@ import os
 import shutil
 import socket
 import subprocess
+from typing import Self
 
 from ._steps import follow
 from ._sync import Client
-from ._typing import Self
 
 _INDEXES_KEPT = 64  # of the oldest, and of the newest
 

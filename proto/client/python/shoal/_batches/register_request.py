@@ -8,7 +8,7 @@ Only large values go to their first owners.
 A register knows only its own request ids. So the writes of different keys share one caller and one id."""
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple, Self, TypeVar
 
 from .._cluster import Cluster
 from .._errors import ShoalError, error_of
@@ -17,7 +17,6 @@ from .._registers.request import RegisterRequest
 from .._request import REPEATABLE, Plan
 from .._system import new_request_id
 from .._types import Answer, Register, Versioned
-from .._typing import Self
 from .batch_request import BATCH_BYTES_MAX, BULK_KEYS, ELEMENT_BYTES_MAX
 
 _CONDITIONS = 'if_absent', 'if_exists'

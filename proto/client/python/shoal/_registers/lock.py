@@ -7,7 +7,7 @@ import sys
 import weakref
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Self
 
 from .._base import BaseClient
 from .._cluster import log
@@ -16,7 +16,6 @@ from .._options import check_options, to_bytes
 from .._request import Request
 from .._steps import Steps, follow, follow_async
 from .._types import Data
-from .._typing import Self
 from .calls import Given, RegisterCalls
 from .lease import Lease
 

@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The request of a commit or a snapshot. It is repeated like that of a single register, and does no I/O."""
+from typing import Self
+
 from .._errors import ShoalError, error_of
 from .._link import Link
 from .._request import Plan
 from .._types import Answer, Register
-from .._typing import Self
 from .home import home_of, item_to_mark, name_of
 from .request import RegisterRequest
 
