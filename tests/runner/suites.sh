@@ -333,3 +333,23 @@ suite_redis()
     fi
     PATH=$PATH:$PWD/build/conda/bin pytest_marked redis
 }
+
+# The tests of the libraries for Python and Go, with the newest releases that conda-forge has today.
+suite_newest()
+{
+    local prefix=$PWD/build/newest files
+    command -v micromamba >/dev/null || {
+        echo "The suite 'newest' needs micromamba."
+        [[ ${TESTS_MISSING-} != fail ]] && echo "0 passed, 0 failed, 1 skipped"
+        return
+    }
+    rm -rf "$prefix"
+    quietly micromamba create -y -p "$prefix" -c conda-forge python django go-nocgo msgpack-python gevent \
+        pytest pytest-timeout pytest-xdist jsonschema pyyaml || return
+    files=(tests/cluster/clients/test_{python_*,django,go_client,api_help,batches,functions,tls_clients}.py
+        tests/cluster/clients/test_{client_{hooks,rules,settings,tables,types},{follow,transaction}_clients}.py)
+    # Go's race detector needs cgo.
+    local -x PATH=$prefix/bin:$PATH CGO_ENABLED=1 BUILD=build/quick
+    echo "$(python --version), Django $(python -m django --version), $(go version)"
+    counted python -m pytest --quiet -m "not (nightly or timed or $own_marks)" "${side_by_side[@]}" "${files[@]}"
+}
