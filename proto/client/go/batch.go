@@ -13,7 +13,6 @@ import (
 const (
 	batchKeysMax                   = 1000
 	batchBytesMax, elementBytesMax = 256 << 10, 64 << 10
-	elementBytesExtra              = 56 // about what a member takes beyond its size
 	fewKeys                        = 16 // a get of at most so many keys goes to one node (../LOAD.md)
 )
 
@@ -108,7 +107,9 @@ func itemsOf(keys []string) []Item {
 
 // A member is one key of a call for many.
 type member struct {
-	Item
+	Key      string
+	Value    []byte
+	Option   *Option // in the caller's item
 	id       [16]byte
 	seen     []byte // the context that the call has read for it
 	mayApply bool
@@ -131,11 +132,12 @@ func (m *member) context() []byte {
 func (m *member) size() int { return len(m.Key) + len(m.Value) + len(m.context()) }
 
 func checkMembers(m *method, items []Item, allowed optionSet) *Error {
-	var named map[string]bool
+	var named map[string]struct{}
 	if m.writes {
-		named = make(map[string]bool, len(items))
+		named = make(map[string]struct{}, len(items))
 	}
-	for _, item := range items {
+	for i := range items {
+		item := &items[i]
 		err := checkSize("a key", item.Key, keyBytesMax)
 		if err == nil && m.hasValue {
 			err = checkValue(item.Value)
@@ -144,10 +146,9 @@ func checkMembers(m *method, items []Item, allowed optionSet) *Error {
 			_, err = new(options).apply("an Item of this call", []Option{item.Option}, allowed)
 		}
 		if err == nil && m.writes {
-			if named[item.Key] {
+			if named[item.Key] = struct{}{}; len(named) <= i {
 				err = badRequest("the key %q occurs twice", item.Key)
 			}
-			named[item.Key] = true
 		}
 		if err != nil {
 			return err
@@ -238,14 +239,16 @@ func (c manyCall[T]) sendTogether(whole *request, members []*member, outage *Err
 		outage = whole.sendBatches(c.method, members)
 	}
 	var running sync.WaitGroup
-	var r request // It escapes to the heap, so all members use the same.
+	// These escape to the heap, so all members use the same.
+	r, got := *whole, *new(T)
 	for _, each := range members {
 		if each.alone {
 			c.sendAlone(&running, whole, each, note)
 			continue
 		}
-		r = whole.forMember(each)
-		got, err := parse(&r, each.answer, each.err, c.read)
+		var err *Error
+		r.aimAt(each)
+		got, err = parse(&r, each.answer, each.err, c.read)
 		if written, ok := any(&got).(*Written); ok && each.place != nil {
 			*written, err = each.place.endInBatch(*written, err)
 		}
@@ -261,7 +264,7 @@ func (c manyCall[T]) sendTogether(whole *request, members []*member, outage *Err
 func (c manyCall[T]) sendBeside(whole *request, members []*member, note func(*member, T, *Error)) {
 	position := map[*member]int{}
 	for i, each := range members {
-		position[each], each.Value = i, append([]byte(nil), each.Value...)
+		position[each], each.Value, each.Option = i, append([]byte(nil), each.Value...), &Option{}
 	}
 	results, failures := make([]T, len(members)), make([]*Error, len(members))
 	ended := whole.runBeside(func(beside *request) {
@@ -279,9 +282,10 @@ func (c manyCall[T]) sendBeside(whole *request, members []*member, note func(*me
 }
 
 func newMember(m *method, items []Item, index int) member {
-	each := member{Item: items[index], index: index}
-	if !m.hasValue {
-		each.Value = nil
+	item := &items[index]
+	each := member{Key: item.Key, Option: &item.Option, index: index}
+	if m.hasValue {
+		each.Value = item.Value
 	}
 	return each
 }
@@ -293,7 +297,8 @@ func (r *request) claimAll(m *method, items []Item, pull func(*writePlace)) []cl
 		return nil
 	}
 	claims, call := make([]claim, len(items)), &writeCall{m == methodDelete, r.options.terms(), pull}
-	for i, item := range items {
+	for i := range items {
+		item := &items[i]
 		if item.Option.id != optContext {
 			if claims[i].keyWrite = (keyWrite{writeCall: call, index: i}); m.hasValue {
 				claims[i].size = len(item.Value)
@@ -348,11 +353,15 @@ func (r *request) reach(m *method, items []Item, begin int, claims []claim, outa
 	return s
 }
 
+// aimAt makes a copy of the whole request stand for one member.
+func (r *request) aimAt(m *member) {
+	r.key, r.value, r.mayApply, r.unfit, r.caller = m.Key, m.Value, m.mayApply, m.unfit, nil
+}
+
 // forMember returns the request for one key alone.
 func (r *request) forMember(m *member) request {
 	one := *r
-	one.key, one.value, one.mayApply, one.unfit, one.caller = m.Key, m.Value, m.mayApply, m.unfit, nil
-	if !m.alone {
+	if one.aimAt(m); !m.alone {
 		return one
 	}
 	if m.mayApply { // The repeat must be the same write.
@@ -383,7 +392,7 @@ func (r *request) sendBatches(m *method, members []*member) *Error {
 	}
 	r.giveIDs(m, members)
 	reads := m == methodDelete || r.options.on(optOverwrite)
-	var blind, rest []*member
+	blind, rest := make([]*member, 0, len(members)), make([]*member, 0, len(members))
 	for _, each := range members {
 		hasContext := each.Option.id == optContext
 		if each.size() > elementBytesMax || hasContext && len(each.context()) == 0 {
@@ -397,7 +406,7 @@ func (r *request) sendBatches(m *method, members []*member) *Error {
 	if settings.lww {
 		r.runBatches(l, m, blind)
 	} else {
-		rest = append(rest, r.readContexts(l, m, blind)...)
+		rest = r.readContexts(l, m, blind, rest)
 	}
 	write := *r
 	if write.skipRead(); reads {
@@ -421,9 +430,9 @@ func (r *request) giveIDs(m *method, members []*member) {
 	}
 }
 
-// readContexts reads the contexts that the writes will replace, as a single write does. It returns the
-// members that can still go in a batch.
-func (r *request) readContexts(l *layout, m *method, members []*member) (together []*member) {
+// readContexts reads the contexts that the writes will replace, as a single write does. It appends the
+// members that can still go in a batch to together.
+func (r *request) readContexts(l *layout, m *method, members, together []*member) []*member {
 	read := r.beforeWrite(0)
 	if m == methodPut {
 		read.options.put(optNotFoundOK, 1)
@@ -457,7 +466,8 @@ func (r *request) group(l *layout, m *method, members []*member) (batches []*bat
 	filling := map[string]*batch{}
 	var owners []string
 	isFew := !m.writes && !r.halved && len(members) <= fewKeys && !r.options.readsOneReplica()
-	together := isFew || r.client.isStrained()
+	ownAll := len(l.addresses) == l.replicas // Then a read would join the last batch anyway, so it needs no hash.
+	together := isFew || ownAll && !m.goesToFirstOwner() || r.client.isStrained()
 	for _, each := range members {
 		if last := len(batches) - 1; together && last >= 0 && batches[last].bytes < batchBytesMax {
 			batches[last].add(each)
@@ -519,24 +529,31 @@ func (r *request) runBatches(l *layout, single *method, members []*member) {
 	for _, b := range r.group(l, single, members) {
 		part := *r
 		part.preferred, part.caller = b.owners, nil
-		part.more, part.moreCount = b.encode(single), 1
+		buffer := batchBuffers.Get().(*[]byte)
+		*buffer = b.appendTo((*buffer)[:0], single)
+		part.more, part.moreCount = *buffer, 1
 		running.Add(1)
 		go func(members []*member) {
 			defer running.Done()
+			defer batchBuffers.Put(buffer)
 			part.runBatch(&m, members)
 		}(b.members)
 	}
 	running.Wait()
 }
 
-func (whole *batch) encode(single *method) []byte {
-	b := appendArray(make([]byte, 0, whole.bytes+elementBytesExtra*len(whole.members)), len(whole.members))
+// batchBuffers holds encoded batches. Each attempt copies its batch, so nothing refers to one afterwards.
+var batchBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+func (whole *batch) appendTo(b []byte, single *method) []byte {
+	var o options
+	b = appendArray(b, len(whole.members))
 	for _, each := range whole.members {
 		if !single.writes {
 			b = appendBytes(b, each.Key)
 			continue
 		}
-		var o options
+		o.set = 0
 		if o.putID(each.id); each.Option.id == optIfMatch {
 			o.put(optIfMatch, each.Option.number)
 		}
@@ -571,7 +588,7 @@ func (r *request) runBatch(m *method, members []*member) {
 		members = members[1:]
 		if each.unfit, each.mayApply = r.unfit, m.writes; result.number(kindMap) > 1 || result.get("error") == nil {
 			if each.answer = result; !r.halved { // The caller gets nothing of the read before a write.
-				each.answer = result.detached()
+				each.answer = append(value(nil), result...) // as in value.detached
 			}
 		} else if each.err = parseError(result.get("error")); each.err == nil {
 			each.err = malformed()

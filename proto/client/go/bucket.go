@@ -291,12 +291,24 @@ func (p *parser) object(r *request, answer value) Object {
 }
 
 func (p *parser) written(r *request, answer value) Written {
-	written := Written{Siblings: int(p.int(answer.get("siblings"))), Context: answer.get("context").bytes(),
-		Replies: r.replies(answer.get("acks"))}
+	var siblings, context, acks, timestamp value
+	answer.pairs(func(name []byte, v value) { // A get for each would pass through the answer four times.
+		switch string(name) {
+		case "siblings":
+			siblings = v
+		case "context":
+			context = v
+		case "acks":
+			acks = v
+		case "timestamp_us":
+			timestamp = v
+		}
+	})
+	written := Written{Siblings: int(p.int(siblings)), Context: context.bytes(), Replies: r.replies(acks)}
 	if r.options.on(optReturnBody) {
 		written.Values = p.values(answer.get("values"))
 	}
-	if stamp := answer.get("timestamp_us").int(); stamp > 0 && stamp <= 1<<53 {
+	if stamp := timestamp.int(); stamp > 0 && stamp <= 1<<53 {
 		r.client.mu.Lock()
 		// A node returns a timestamp below after_us if after_us came from a clock that was far ahead.
 		if known := &r.client.time.lastWriteWinsMin; stamp > *known || *known == r.afterUS {

@@ -220,12 +220,13 @@ func (v value) get(name string) value {
 	return nil
 }
 
-// each visits the elements of an array.
+// each visits the elements of an array. Each of them ends where the next one begins.
 func (v value) each(visit func(value)) {
 	k, n, size := head(v)
 	for v = v[size:]; k == kindArray && n > 0; n-- {
-		visit(v)
-		v = v.skip()
+		rest := v.skip()
+		visit(v[:len(v)-len(rest)])
+		v = rest
 	}
 }
 
@@ -234,8 +235,9 @@ func (v value) pairs(visit func(name []byte, v value)) {
 	k, n, size := head(v)
 	for v = v[size:]; k == kindMap && n > 0; n-- {
 		content := v.skip()
-		visit(v.bytes(), content)
-		v = content.skip()
+		if visit(v.bytes(), content); n > 1 { // The last value may be all results of a batch.
+			v = content.skip()
+		}
 	}
 }
 
