@@ -73,7 +73,7 @@ class Row:
             if number in self.dormant:
                 call.announce(b'b', {b'k': write})
                 yield
-            return (yield from call.run([(write, (b'b', b'k'))], self.ms / 1000))[0]
+            return (yield from call.run([write], b'b', [b'k'], self.ms / 1000))[0]
 
         return (yield from call.during(steps()))
 
