@@ -92,6 +92,13 @@ def arguments_of(function):
             yield name
 
 
+def test_pythons_signatures_can_be_read():
+    """From Python 3.14 on, `list` in an annotation means the class's method of that name, wherever it is."""
+    for cls in CLASSES.values():
+        for _, function in inspect.getmembers(cls, inspect.isfunction):
+            assert isinstance(inspect.signature(function), inspect.Signature)
+
+
 def covered(cls, name):
     """What a method's help names, itself or with the words "options of `other`"."""
     text = inspect.getdoc(getattr(cls, name)) or ''
