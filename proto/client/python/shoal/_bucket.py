@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Handles for one bucket, with default options and decoded values."""
+import builtins
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
@@ -188,7 +189,7 @@ class Bucket(_Handle):
         that remain. See `Client.delete`."""
         return self._written(key, self._client.delete(self.name, key, **self._options('delete', options)))
 
-    def get_many(self, keys: Iterable[Data], **options: Unpack[GetManyOptions]) -> list[DecodedRead]:
+    def get_many(self, keys: Iterable[Data], **options: Unpack[GetManyOptions]) -> builtins.list[DecodedRead]:
         """Reads keys in batches, and returns their results in order. If some fail, the error has all
         `results`. See `Client.get_many`."""
         names = key_names(keys)
@@ -196,7 +197,7 @@ class Bucket(_Handle):
             reads = self._client.get_many(self.name, names, **self._options('get_many', options))
         return [self._read(key, read) for key, read in zip(names, reads)]
 
-    def put_many(self, items: Puts[Any], **options: Unpack[PutManyOptions]) -> list[DecodedWritten]:
+    def put_many(self, items: Puts[Any], **options: Unpack[PutManyOptions]) -> builtins.list[DecodedWritten]:
         """Stores values in batches, not atomically, and returns a result for each. See `Client.put_many`."""
         rows = self._encode_items(items)
         names = [row[0] for row in rows]
@@ -204,7 +205,7 @@ class Bucket(_Handle):
             done = self._client.put_many(self.name, rows, **self._options('put_many', options))
         return [self._written(key, each) for key, each in zip(names, done)]
 
-    def delete_many(self, keys: Deletes, **options: Unpack[WriteOptions]) -> list[DecodedWritten]:
+    def delete_many(self, keys: Deletes, **options: Unpack[WriteOptions]) -> builtins.list[DecodedWritten]:
         """Deletes keys in batches, not atomically, and returns a result for each.
         See `Client.delete_many`."""
         rows, names = self._with_keys(keys)
@@ -212,7 +213,7 @@ class Bucket(_Handle):
             done = self._client.delete_many(self.name, rows, **self._options('delete_many', options))
         return [self._written(key, each) for key, each in zip(names, done)]
 
-    def update(self, key: Data, merge: Callable[[list[Any]], Any],
+    def update(self, key: Data, merge: Callable[[builtins.list[Any]], Any],
                **options: Unpack[UpdateOptions]) -> DecodedWritten:
         """Replaces a key's values with `merge(values)`, and returns the last put's result. `merge` may run
         again and see its own earlier result. See `Client.update`."""
@@ -274,7 +275,7 @@ class Bucket(_Handle):
         """Removes a secondary index, and returns whether it existed. See `Client.drop_index`."""
         return self._client.drop_index(self.name, *fields, timeout_ms=timeout_ms)
 
-    def indexes(self, *, timeout_ms: int | None = None) -> list[Index]:
+    def indexes(self, *, timeout_ms: int | None = None) -> builtins.list[Index]:
         """Returns the bucket's secondary indexes. See `Client.indexes`."""
         return self._client.indexes(self.name, timeout_ms=timeout_ms)
 
@@ -330,7 +331,8 @@ class AsyncBucket(_Handle):
         return self._written(
             key, await self._client.delete(self.name, key, **self._options('delete', options)))
 
-    async def get_many(self, keys: Iterable[Data], **options: Unpack[GetManyOptions]) -> list[DecodedRead]:
+    async def get_many(self, keys: Iterable[Data],
+                       **options: Unpack[GetManyOptions]) -> builtins.list[DecodedRead]:
         """Reads keys in batches, and returns their results in order. If some fail, the error has all
         `results`. See `Client.get_many`."""
         names = key_names(keys)
@@ -338,7 +340,8 @@ class AsyncBucket(_Handle):
             reads = await self._client.get_many(self.name, names, **self._options('get_many', options))
         return [self._read(key, read) for key, read in zip(names, reads)]
 
-    async def put_many(self, items: Puts[Any], **options: Unpack[PutManyOptions]) -> list[DecodedWritten]:
+    async def put_many(self, items: Puts[Any],
+                       **options: Unpack[PutManyOptions]) -> builtins.list[DecodedWritten]:
         """Stores values in batches, not atomically, and returns a result for each. See `Client.put_many`."""
         rows = self._encode_items(items)
         names = [row[0] for row in rows]
@@ -346,7 +349,8 @@ class AsyncBucket(_Handle):
             done = await self._client.put_many(self.name, rows, **self._options('put_many', options))
         return [self._written(key, each) for key, each in zip(names, done)]
 
-    async def delete_many(self, keys: Deletes, **options: Unpack[WriteOptions]) -> list[DecodedWritten]:
+    async def delete_many(self, keys: Deletes,
+                          **options: Unpack[WriteOptions]) -> builtins.list[DecodedWritten]:
         """Deletes keys in batches, not atomically, and returns a result for each.
         See `Client.delete_many`."""
         rows, names = self._with_keys(keys)
@@ -354,7 +358,7 @@ class AsyncBucket(_Handle):
             done = await self._client.delete_many(self.name, rows, **self._options('delete_many', options))
         return [self._written(key, each) for key, each in zip(names, done)]
 
-    async def update(self, key: Data, merge: Callable[[list[Any]], Any],
+    async def update(self, key: Data, merge: Callable[[builtins.list[Any]], Any],
                      **options: Unpack[UpdateOptions]) -> DecodedWritten:
         """Replaces a key's values with `merge(values)`, and returns the last put's result. `merge` may be
         async, and may run again and see its own earlier result. See `Client.update`."""
@@ -419,7 +423,7 @@ class AsyncBucket(_Handle):
         """Removes a secondary index, and returns whether it existed. See `Client.drop_index`."""
         return await self._client.drop_index(self.name, *fields, timeout_ms=timeout_ms)
 
-    async def indexes(self, *, timeout_ms: int | None = None) -> list[Index]:
+    async def indexes(self, *, timeout_ms: int | None = None) -> builtins.list[Index]:
         """Returns the bucket's secondary indexes. See `Client.indexes`."""
         return await self._client.indexes(self.name, timeout_ms=timeout_ms)
 
