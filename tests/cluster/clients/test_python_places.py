@@ -57,6 +57,10 @@ def test_signal_handlers_may_call_it_and_may_raise(cluster):
                 if handled % 2:
                     raise Interrupt
 
+        def get_while_armed():  # In Python 3.14, a `try` around a loop can miss an interrupt at its end.
+            while armed:
+                assert db.get('b', 'never written').values == []
+
         signal.signal(signal.SIGALRM, handler)
         sys.unraisablehook = lambda _: None  # an interrupt may hit a destructor
         import warnings; warnings.simplefilter('ignore')  # or a socket that nothing owns yet
@@ -65,8 +69,7 @@ def test_signal_handlers_may_call_it_and_may_raise(cluster):
             try:
                 armed = True
                 signal.setitimer(signal.ITIMER_REAL, 0.00001 * (1 + handled % 50))
-                while armed:
-                    assert db.get('b', 'never written').values == []
+                get_while_armed()
             except Interrupt:
                 pass
         work('k')
