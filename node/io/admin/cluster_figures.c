@@ -96,7 +96,7 @@ static void take_day(struct cluster_figures *cluster, struct known_member *membe
 }
 
 /* Requests for registers have no level. Their counts come from the member's own intervals, so that
- * they cover the same time as its levels, and leave the sum together with those. */
+ * they cover about the same time as its levels, and leave the sum together with those. */
 static void take_registers(struct known_member *member, struct figures_reader reader)
 {
     const uint64_t begin_ms =

@@ -152,7 +152,7 @@ function otherNodes(answer) {
 
 /** @param {string} reason */
 function showOutage(reason) {
-  verdict = ['bad', 'No data from this node', [[`${reason} This page keeps trying.`],
+  verdict = ['bad', 'No data from this node', [[`${reason} This page keeps trying, unless it is paused.`],
     ...(shown ? otherNodes(shown) : /** @type {Line[]} */ ([
       ['Other nodes may be serving:', 'shoal status --node OTHER']]))]];
   showVerdict(verdict);
@@ -178,7 +178,7 @@ async function poll() {
   const answer = paused ? null : await ask();
   clearTimeout(timer); // Resume polls at once, perhaps beside an earlier call.
   timer = setTimeout(poll, typeof answer === 'object' && answer?.cluster?.gathering ? GATHER_MS : POLL_MS);
-  if (paused) showPause();
+  if (paused) showAge('paused');
   else if (typeof answer === 'string') showOutage(answer);
   else if (answer) showAnswer(answer);
 }
@@ -188,6 +188,12 @@ window.onunhandledrejection = () => showOutage('This page cannot read its answer
 byId('pause').onclick = () => {
   paused = !paused;
   show('pause', paused ? 'Resume' : 'Pause');
+  if (paused) {
+    showPause();
+  } else if (verdict) { // The figures stay old until the node answers, which can take seconds.
+    showVerdict(verdict);
+    showAge('stale');
+  }
   poll();
 };
 byId('span').onclick = () => {
