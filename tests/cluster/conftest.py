@@ -130,6 +130,8 @@ def pytest_terminal_summary(terminalreporter, config):
     reports = terminalreporter.getreports('failed') + terminalreporter.getreports('error')
     if tests := sorted({config.cwd_relative_nodeid(report.nodeid) for report in reports}):
         terminalreporter.section('to replay')
+        if not seeds.LIBRARY.exists():
+            terminalreporter.line(f'The nodes had no seeds, because {seeds.LIBRARY} is missing.')
         for test in tests:
             terminalreporter.line(seeds.replay_command(test))
 

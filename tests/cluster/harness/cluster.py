@@ -348,6 +348,10 @@ class Node:
         self.accepted = environment()['SHOAL_ACCEPT']
         self.directory.mkdir(parents=True, exist_ok=True)
 
+    def __hash__(self):
+        """Not by its address in memory, so that a replay finds a set of nodes in the same order."""
+        return hash(self.name)
+
     @property
     def address(self):
         return f'127.0.0.1:{self.client_port}'
@@ -371,7 +375,8 @@ class Node:
         config = self.write_config()
         variables = {**environment(), 'SHOAL_ACCEPT': self.accepted, **self.variables}
         # Another user may not be able to read the build directory.
-        library = shutil.copy(seeds.LIBRARY, self.directory) if self.user else seeds.LIBRARY
+        library = shutil.copy(seeds.LIBRARY, self.directory) if self.user and seeds.LIBRARY.exists() \
+            else seeds.LIBRARY
         variables = seeds.for_start(self.name, variables, library)
         with open(self.log_path, 'ab') as log:
             self.process = subprocess.Popen(

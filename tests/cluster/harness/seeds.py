@@ -13,7 +13,8 @@ from harness.faults import preloading
 
 SEED = os.environ.get('TESTS_SEED') or '1'
 LIBRARY = pathlib.Path(os.environ.get('BUILD', ''), 'tests/cluster/seeded.so')
-CHOICES = 'TESTS_LOOPS', 'TESTS_SOCKETS', 'TESTS_QUICK', 'SOAK_SECONDS'  # They too change what a test does.
+# These variables too change what a test does.
+CHOICES = 'TESTS_LOOPS', 'TESTS_SOCKETS', 'TESTS_QUICK', 'SOAK_SECONDS', 'PYTHONHASHSEED'
 
 _starts: Iterator[str] | None = None
 
