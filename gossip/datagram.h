@@ -34,11 +34,11 @@ enum {
                                GOSSIP_PAYLOAD_SIZE_MAX + DATAGRAM_TAIL_SIZE_MAX,
 };
 
-_Static_assert(DATAGRAM_RECORDS_MAX *DATAGRAM_RECORD_SIZE_MIN > GOSSIP_DATAGRAM_SIZE_MAX,
-               "a datagram has no room for more records than are decoded");
-_Static_assert(DATAGRAM_HEADER_SIZE + 4 * DATAGRAM_BUCKETS + DATAGRAM_RECORD_SIZE_MAX <=
-                   GOSSIP_DATAGRAM_SIZE_MAX,
-               "the largest record fits behind the largest body that carries one");
+static_assert(DATAGRAM_RECORDS_MAX * DATAGRAM_RECORD_SIZE_MIN > GOSSIP_DATAGRAM_SIZE_MAX,
+              "a datagram has no room for more records than are decoded");
+static_assert(DATAGRAM_HEADER_SIZE + 4 * DATAGRAM_BUCKETS + DATAGRAM_RECORD_SIZE_MAX <=
+                  GOSSIP_DATAGRAM_SIZE_MAX,
+              "the largest record fits behind the largest body that carries one");
 
 enum { DATAGRAM_E_MALFORMED = 1, DATAGRAM_E_VERSION, DATAGRAM_E_CLUSTER };
 

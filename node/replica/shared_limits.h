@@ -12,8 +12,6 @@
 
 #include "node/metrics/shared_use.h"
 
-#include <stdbool.h>
-
 struct replica;
 
 /* What this loop uses, without the fields for the forecast. */

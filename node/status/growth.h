@@ -4,7 +4,6 @@
  * every new key uses some of it up. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Two samples of a growing number. All zeroes means that nothing is measured yet. */

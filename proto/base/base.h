@@ -9,7 +9,6 @@
 #pragma once
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -26,7 +25,7 @@
 /* Hands a pointer on and leaves NULL behind, so that its CLEANUP does nothing. */
 #define TAKE(pointer)                                                                              \
     ({                                                                                             \
-        __typeof__(pointer) take_value_ = (pointer);                                               \
+        typeof(pointer) take_value_ = (pointer);                                                   \
         (pointer) = NULL;                                                                          \
         take_value_;                                                                               \
     })

@@ -27,7 +27,7 @@ MUST_CHECK bool mem_available(size_t size);
 /* Ends the process after the system has refused `size` bytes. The default prints nothing, because a
  * library must not write to its user's streams. A program may define its own version that prints a
  * message. */
-void mem_refused(size_t size) __attribute__((noreturn));
+[[noreturn]] void mem_refused(size_t size);
 
 /* Starts to bring these bytes into the processor's cache. `data` may be NULL. */
 static inline void mem_prefetch(const void *data, size_t size)

@@ -3,8 +3,6 @@
  * Which permissions a file with a secret may have: one rule for the node and the tool. */
 #pragma once
 
-#include <stdbool.h>
-
 #define SECRET_MODE_HINT                                                                           \
     "chmod 400, or 440 if root owns it (Kubernetes: defaultMode 0440 and fsGroup)"
 

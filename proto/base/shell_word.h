@@ -4,7 +4,6 @@
 #pragma once
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

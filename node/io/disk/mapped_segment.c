@@ -15,8 +15,8 @@ enum {
     FETCH_MAX = 512, /* beyond this, the processor prefetches by itself */
 };
 
-static _Thread_local sigjmp_buf unreadable;
-static _Thread_local volatile sig_atomic_t reading;
+static thread_local sigjmp_buf unreadable;
+static thread_local volatile sig_atomic_t reading;
 static _Atomic uint64_t mapped_count;
 static uint64_t mapped_max = UINT64_MAX;
 

@@ -10,8 +10,6 @@
  * before. */
 #pragma once
 
-#include <stdbool.h>
-
 struct replica;
 
 void deferral_tick(struct replica *replica);

@@ -5,7 +5,6 @@
  * have the same rules, and replay the vectors that test_client_pacing.c writes from this code. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -182,8 +182,7 @@ static void keep_watch(struct watch *watch)
 }
 
 /* The variable is set only here, because in the tool a lookup's thread may read the environment. */
-__attribute__((noreturn)) static void exec_command(char *const *program, uint64_t token,
-                                                   pid_t guard)
+[[noreturn]] static void exec_command(char *const *program, uint64_t token, pid_t guard)
 {
     char text[24];
     int error;
@@ -199,8 +198,8 @@ __attribute__((noreturn)) static void exec_command(char *const *program, uint64_
     _exit(error == ENOENT ? CODE_NOT_FOUND : CODE_CANNOT_RUN);
 }
 
-__attribute__((noreturn)) static void be_guard(int fd, char *const *program, uint64_t token,
-                                               const struct guard_order *order)
+[[noreturn]] static void be_guard(int fd, char *const *program, uint64_t token,
+                                  const struct guard_order *order)
 {
     struct watch watch = {.tool_fd = STDIN_FILENO, .order = *order};
     const pid_t self = getpid();

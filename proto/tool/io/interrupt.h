@@ -3,8 +3,6 @@
  * Lets a command that changes many keys say what it did before a signal ends it. */
 #pragma once
 
-#include <stdbool.h>
-
 /* After this call, SIGINT, SIGTERM and SIGHUP only make interrupted() true and end a blocking read.
  * A second signal ends the process if it comes at least a second after the first. SIGPIPE is
  * ignored, so a write to a closed pipe simply fails. */

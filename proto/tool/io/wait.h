@@ -3,7 +3,6 @@
  * Waits that are shorter than shoal_step's milliseconds, and the time of day. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct shoal;

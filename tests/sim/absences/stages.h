@@ -3,8 +3,6 @@
  * The stages of a removal and a return, at which further faults are injected. */
 #pragma once
 
-#include <stdbool.h>
-
 struct sim_cluster;
 
 enum stage {

@@ -5,8 +5,6 @@
  * checks the quotations. So a new excuse needs an exception that users can read about. */
 #pragma once
 
-#include <stdbool.h>
-
 enum excuse {
     EXCUSE_NONE,
     EXCUSE_COPIES_LOST,

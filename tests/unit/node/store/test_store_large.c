@@ -37,7 +37,7 @@ static int setup(void **state)
     rig.options.memory_bytes = UINT64_C(4) * MIB;
     rig.options.memory.buffer = MIB;
     rig.options.reorder = true;
-    world = (__typeof__(world)){.turns_per_ms = 16};
+    world = (typeof(world)){.turns_per_ms = 16};
     return 0;
 }
 
