@@ -17,7 +17,7 @@
 #endif
 
 #define ALWAYS_INLINE inline __attribute__((always_inline))
-#define MUST_CHECK    __attribute__((warn_unused_result))
+#define MUST_CHECK    [[nodiscard]]
 
 /* Calls `f` with the variable's address when it leaves its scope. */
 #define CLEANUP(f) __attribute__((cleanup(f)))

@@ -211,7 +211,7 @@ static void set_list(struct config *config, const struct setting *setting, const
 
     /* The whole list may be in quotes. If unquoting fails, the text stays as it is, and config_set
      * reports the faulty value. */
-    (void)!config_unquote(values);
+    (void)config_unquote(values);
     for (char *value = strtok_r(values, ", \t", &rest); value;
          value = strtok_r(NULL, ", \t", &rest))
         config_set(config, setting, value, source, errors);

@@ -45,7 +45,7 @@ static void answer_read(struct store_reader *reader, const struct effect *effect
 
     event.error = got < 0 ? (int)-got : 0;
     event.bytes = bytes_of(data, (size_t)MAX(got, 0));
-    (void)!store_step(reader->store, &event, effects, &result);
+    (void)store_step(reader->store, &event, effects, &result);
     mem_free(data);
 }
 

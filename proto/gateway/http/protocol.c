@@ -329,7 +329,7 @@ static unsigned work(struct gateway_connection *connection, struct bytes *input)
             return GATEWAY_CLOSE;
         assert(connection->calls == 0);
         end(connection);
-        (void)!gateway_login(connection, bytes_of(NULL, 0)); /* each request has its own token */
+        (void)gateway_login(connection, bytes_of(NULL, 0)); /* each request has its own token */
     }
     return GATEWAY_WORKING;
 }

@@ -215,7 +215,7 @@ static bool begin(struct copy *copy)
     if (copy->lock == -EWOULDBLOCK)
         return dir_fail(dir, "another copy to the same destination is still at work");
     if (copy->lock >= 0 && is_new)
-        (void)!directory_each(dir->path, inherit_list, copy);
+        (void)directory_each(dir->path, inherit_list, copy);
     return check_write(copy, &copy->removed, MIN(copy->lock, 0));
 }
 

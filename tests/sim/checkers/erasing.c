@@ -74,7 +74,7 @@ static void read_key(struct sim_cluster *cluster, unsigned key, struct before *r
             buffer_append(&ret_copy->bytes, record.record.object.data, record.record.object.size);
     }
     if (ret_copy->bytes.size > 0)
-        (void)!object_decode(&ret_copy->object, buffer_bytes(&ret_copy->bytes));
+        (void)object_decode(&ret_copy->object, buffer_bytes(&ret_copy->bytes));
 }
 
 /* --- before the run --- */
@@ -296,7 +296,7 @@ static void search_segment(struct erasure *erasure, const struct driver_part *pa
         if (item.kind != SCAN_MORE)
             continue;
         store_scan_want(&scan, &offset, &size);
-        (void)!disk_read(&part->disk, file->id, offset, size, &bytes);
+        (void)disk_read(&part->disk, file->id, offset, size, &bytes);
         store_scan_feed(&scan, bytes, 0);
     }
 }

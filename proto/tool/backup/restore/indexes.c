@@ -94,7 +94,7 @@ static void ask_present(const struct tool *tool, struct indexes *present)
     CLEANUP(shoal_reply_fini) struct shoal_reply reply = {0};
 
     if (retry_call(&(struct patience){0}, tool, &request, &reply) == 0)
-        (void)!declarations_of_reply(&reply, present);
+        (void)declarations_of_reply(&reply, present);
 }
 
 static void print_missing(const struct tool *tool, const struct indexes *missing, bool lacks_right)

@@ -92,9 +92,9 @@ static void flush(struct writer *writer)
         assert_int_equal(segments_open(&writer->segments, effect->file, true, &segment, &created),
                          0);
         assert_int_equal(segment_write(segment, effect->offset, effect_bytes(&effects, effect)), 0);
-        (void)!store_step(writer->store, &done, &writer->effects, &result);
+        (void)store_step(writer->store, &done, &writer->effects, &result);
         done.kind = EVENT_SYNCED;
-        (void)!store_step(writer->store, &done, &writer->effects, &result);
+        (void)store_step(writer->store, &done, &writer->effects, &result);
     }
     effects_fini(&effects);
 }
