@@ -64,7 +64,7 @@ BEGIN {
 
     # The C library as far as it only computes. Only the folders called io may include more, and of
     # what these headers have beside that, the tool, which is a program, may use streams and getenv.
-    pure = "^(assert|ctype|endian|errno|inttypes|limits|math|std(arg|bool|def|int|io|lib)|string" \
+    pure = "^(assert|ctype|endian|errno|inttypes|limits|math|std(arg|bool|ckdint|def|int|io|lib)|string" \
         "|arpa/inet|sys/queue)[.]h$"
     streams = "(v?f?printf|f?puts|f?putc|putchar|perror|v?f?scanf|f?getc|getchar|fgets|getline" \
         "|fread|fwrite|fopen|fclose|fflush|setv?buf|getenv|secure_getenv)"

@@ -2,6 +2,7 @@
 #include "proto/gateway/text.h"
 
 #include <ctype.h>
+#include <stdckdint.h>
 
 static int lower(uint8_t byte)
 {
@@ -25,8 +26,8 @@ bool text_to_integer(struct bytes text, int64_t *ret_number)
     for (size_t i = negative; i < text.size; i++) {
         const int digit = text.data[i] - '0';
 
-        if (!isdigit(text.data[i]) || __builtin_mul_overflow(*ret_number, 10, ret_number) ||
-            __builtin_add_overflow(*ret_number, negative ? -digit : digit, ret_number))
+        if (!isdigit(text.data[i]) || ckd_mul(ret_number, *ret_number, 10) ||
+            ckd_add(ret_number, *ret_number, negative ? -digit : digit))
             return false;
     }
     return text.size > negative;

@@ -8,6 +8,8 @@
 #include "proto/model/typed_edit.h"
 #include "proto/wire/rpc_options.h"
 
+#include <stdckdint.h>
+
 enum {
     JOINED_MAX = 1024,
     DEADLINE_SLACK_MS = 50, /* a rider's deadline may be this much later than its leader's */
@@ -117,7 +119,7 @@ static bool add_if_it_fits(int64_t *value, int64_t amount)
 {
     int64_t sum;
 
-    if (__builtin_add_overflow(*value, amount, &sum))
+    if (ckd_add(&sum, *value, amount))
         return false;
     *value = sum;
     return true;

@@ -9,6 +9,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -115,9 +116,9 @@ static const char *add(struct redis_state *state, int64_t amount, struct buffer 
 
     if (state->exists && !text_to_integer(state->value, &sum))
         return RESP_NO_INTEGER;
-    if (__builtin_add_overflow(sum, amount, &sum))
+    if (ckd_add(&sum, sum, amount))
         return "ERR increment or decrement would overflow";
-    state->value_set |= __builtin_add_overflow(state->added, amount, &state->added);
+    state->value_set |= ckd_add(&state->added, state->added, amount);
     state->has_added = true;
     set_copy(state, text_digits(sum, room));
     resp_integer(answer, sum);

@@ -5,6 +5,8 @@
 #include "proto/base/memory.h"
 #include "proto/gateway/redis/script/script.h"
 
+#include <stdckdint.h>
+
 enum { LARGE_VALUE_SIZE = 64 << 10 };
 
 bool redis_check_key(struct redis_command *command, struct bytes key)
@@ -88,7 +90,7 @@ static bool read_time(struct redis_command *command, struct bytes text, int64_t 
 
     if (!read_integer(command, text, &units))
         return false;
-    if (units >= least && !__builtin_mul_overflow(units, action->number, &action->number) &&
+    if (units >= least && !ckd_mul(&action->number, units, action->number) &&
         (action->expiry == EXPIRY_AT || action->number <= INT64_MAX - (int64_t)now_ms))
         return true;
     resp_error(&command->answer, "ERR invalid expire time in '%s' command", command->spec->name);
@@ -148,7 +150,7 @@ static void add_amount(struct redis_command *command)
 
     if (!read_integer(command, command->arguments[2], &amount))
         return;
-    if (__builtin_mul_overflow(amount, action.number, &action.number))
+    if (ckd_mul(&action.number, amount, action.number))
         resp_error(&command->answer, "ERR decrement would overflow");
     else
         add_step(command, &action);

@@ -15,6 +15,7 @@
 #include "tests/sim/checkers/excuses.h"
 #include "tests/sim/checkers/register_history.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 
 enum { ROUNDING_US = 2000 }; /* nodes count in milliseconds */
@@ -225,7 +226,7 @@ static bool meets_condition(const struct history_op *op, uint64_t version)
 static enum history_outcome add_to(const struct history_op *op, struct history_value value,
                                    int64_t *ret_sum)
 {
-    if (value.is_text || __builtin_add_overflow(value.number, op->amount, ret_sum))
+    if (value.is_text || ckd_add(ret_sum, value.number, op->amount))
         return HISTORY_NO_SUM;
     return *ret_sum < op->min || *ret_sum > op->max ? HISTORY_CONFLICT : HISTORY_DONE;
 }

@@ -5,6 +5,8 @@
 #include "proto/model/context_token.h"
 #include "tests/sim/world/cluster.h"
 
+#include <stdckdint.h>
+
 enum { CHOICES_MAX = 100 };
 
 /* What a context covers. */
@@ -384,8 +386,8 @@ static void check_sums(struct sim_cluster *cluster, unsigned key, const struct t
         types_broken(cluster, key, "node %u gives a malformed answer", op->node);
     for (unsigned i = 0; i < op->add_count; i++) {
         if (kind_is_counter(op->items[i] / TYPES_NAMES) &&
-            __builtin_sub_overflow((int64_t)shown.values[op->items[i]],
-                                   (int64_t)held->adds[op->first_add + i].amount, &before))
+            ckd_sub(&before, (int64_t)shown.values[op->items[i]],
+                    (int64_t)held->adds[op->first_add + i].amount))
             types_broken(cluster, key, "add %u has overflowed its sum", op->first_add + i);
     }
 }
