@@ -2,6 +2,7 @@
 #include "gossip/gate.h"
 
 #include "gossip/machine.h"
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 
 enum {
@@ -342,7 +343,7 @@ static bool waits_for_seeds(const struct gate *gate, const struct view *view)
     uint32_t known = view->seeds | seeds_at(gossip, &gossip->config.address);
 
     return view->moved && gate->now_ms < gate->started_ms + GATE_SEEDS_WAIT_MS &&
-           (unsigned)__builtin_popcount(known) < gossip->seeds_count;
+           BITS_COUNT(known) < gossip->seeds_count;
 }
 
 static bool is_other_member(const struct gate *gate, const struct stranger *stranger, uint64_t id)

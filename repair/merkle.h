@@ -18,6 +18,7 @@
  * Source: section 4.7 of the Dynamo paper, which keeps a separate tree for each range of keys. */
 #pragma once
 
+#include "proto/base/bits.h"
 #include "ring/layout.h"
 
 enum { MERKLE_LEVEL_BITS = 4, MERKLE_FANOUT = 1 << MERKLE_LEVEL_BITS, MERKLE_STORED_BITS = 12 };
@@ -82,8 +83,8 @@ static inline struct merkle_range merkle_part(struct merkle_range range, unsigne
 
 static inline struct merkle_range merkle_partition(const struct layout *layout, unsigned partition)
 {
-    return merkle_part((struct merkle_range){0},
-                       (unsigned)__builtin_ctz(layout->parameters.partitions), partition);
+    return merkle_part((struct merkle_range){0}, BITS_FIRST(layout->parameters.partitions),
+                       partition);
 }
 
 static inline void merkle_sum_add(struct merkle_sum *sum, struct merkle_sum more)
@@ -97,7 +98,7 @@ static inline void merkle_sum_add(struct merkle_sum *sum, struct merkle_sum more
  * when the other is 0. */
 static inline uint64_t merkle_mix(uint64_t a, uint64_t b)
 {
-    unsigned __int128 product = (unsigned __int128)a * b;
+    uint128 product = (uint128)a * b;
 
     return (((uint64_t)product + a) ^ (uint64_t)(product >> 64)) + b;
 }

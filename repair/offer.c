@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "repair/offer.h"
 
+#include "proto/base/bits.h"
 #include "repair/exchange.h"
 
 enum { PART_BITS = 6 };
 
 static unsigned partition_bits(const struct merkle_view *view)
 {
-    return (unsigned)__builtin_ctz(view->layout->parameters.partitions);
+    return BITS_FIRST(view->layout->parameters.partitions);
 }
 
 static void reset_items(struct offer *offer)
@@ -22,8 +23,8 @@ uint64_t offer_begin(struct offer *offer, const struct merkle_view *view, uint64
                      unsigned max)
 {
     const struct merkle_source *source = &view->source;
-    struct merkle_range range = {
-        first, MAX(partition_bits(view), first ? 64U - __builtin_ctzll(first) : 0)};
+    struct merkle_range range = {first,
+                                 MAX(partition_bits(view), first ? 64U - BITS_FIRST(first) : 0)};
 
     assert(max > 0 && max <= OFFER_ITEMS_MAX);
     while (range.bits < 64 && source->sum(source->context, range).count > max)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "repair/repair_private.h"
 
@@ -472,8 +473,8 @@ static uint64_t bytes_behind(const struct repair *repair, const struct turns *tu
     for (unsigned i = 0; i < turns->partner_count; i++) {
         const struct partner *partner = &turns->partners[i];
 
-        bytes += partner->bytes_more * (unsigned)__builtin_popcount(partner->differing) /
-                 (repair->owners.owner_count - 1);
+        bytes +=
+            partner->bytes_more * BITS_COUNT(partner->differing) / (repair->owners.owner_count - 1);
     }
     return bytes;
 }

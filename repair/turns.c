@@ -2,6 +2,7 @@
  *
  * Schedules the comparisons with the partners (the *turns* of repair.h), and handles their
  * questions and answers. */
+#include "proto/base/bits.h"
 #include "repair/repair_private.h"
 
 enum {
@@ -113,7 +114,7 @@ static void begin_comparing(struct repair *repair, struct turns *turns)
         priority_add(repair, copies);
         return;
     }
-    turns->sixteenth = (unsigned)__builtin_ctz(partner->differing);
+    turns->sixteenth = BITS_FIRST(partner->differing);
     exchange_add(&turns->exchange, sixteenth_of(turns->sixteenth));
 }
 
@@ -330,7 +331,7 @@ static bool take_root(struct repair *repair, struct turns *turns, struct bytes a
     }
     repair_note_root(repair, &turns->exchange.view, root.bytes_more);
     partner->differing = root.differing;
-    partner->bytes_more = root.bytes_more / (unsigned)MAX(__builtin_popcount(root.differing), 1);
+    partner->bytes_more = root.bytes_more / MAX(BITS_COUNT(root.differing), 1U);
     end_partner_turn(repair, turns);
     return true;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/layout.h"
 
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "ring/placement/tables.h"
 
@@ -24,7 +25,7 @@ static bool parameters_valid(const struct layout_parameters *parameters)
 
     if (parameters->n_max < 1 || parameters->n_max > LAYOUT_OWNERS_MAX)
         return false;
-    return q >= LAYOUT_PARTITIONS_MIN && q <= LAYOUT_PARTITIONS_MAX && (q & (q - 1)) == 0;
+    return q >= LAYOUT_PARTITIONS_MIN && q <= LAYOUT_PARTITIONS_MAX && BITS_COUNT(q) == 1;
 }
 
 static bool may_own(const struct layout_member *member)
@@ -426,7 +427,7 @@ bool layout_owns(const struct layout *layout, unsigned partition, unsigned membe
 
 unsigned layout_partition(const struct layout *layout, uint64_t position)
 {
-    unsigned bits = (unsigned)__builtin_ctz(layout->parameters.partitions);
+    unsigned bits = BITS_FIRST(layout->parameters.partitions);
 
     return (unsigned)(position >> (64 - bits));
 }

@@ -191,6 +191,8 @@ FNR == 1 { comment = 0; layer = layer_of(FILENAME); stranger = layer == "proto/c
     if (layer == "node/requests" && FILENAME !~ /\/operations\// && asks_for_method())
         breach("only node/requests/operations tells the methods apart")
     if (layer == "node/control" && FILENAME !~ acting) check_policy()
+    if (FILENAME != "proto/base/bits.h" && code ~ /__builtin_(popcount|ctz|clz|ffs|stdc_)/)
+        breach("bits are counted and found with proto/base/bits.h")
     if (code ~ /(^|[^A-Za-z0-9_])goto[^A-Za-z0-9_]/) breach("goto")
 }'
 
@@ -344,6 +346,9 @@ self_test()
     plant proto/a.c 'clock_gettime(CLOCK_MONOTONIC, &now);' 'come in events'
     plant tests/unit/a.c 'usleep(10);' 'come in events'
     plant tests/sim/a.c 'seed = random();' 'come in events'
+    for builtin in popcount ctzll clzg ffs; do
+        plant node/a.c "x = __builtin_$builtin(y);" 'with proto/base/bits.h'
+    done
     plant node/a.c 'goto out;' 'goto'
     plant node/a.c '"/*"; goto out;' 'goto'
     plant tests/cluster/faults/test_new.py 'from clients.test_tool import a' 'imports a test file'
@@ -366,6 +371,7 @@ self_test()
     plant proto/a.c '#include <msgpack.h>\n/* malloc(1) and\n time(0) */ mem_free(x); // free(x)' ''
     plant ring/a.c 'x->free(y); z.time(1); say("time(1)"); uptime(2); c = \x27"\x27;' ''
     plant gossip/a.h '#include <sys/queue.h>' ''
+    plant proto/base/bits.h 'x = __builtin_ctzg(y);' ''
     plant proto/base/memory.c '#include <sys/mman.h>\nfree(x);' ''
     plant proto/tool/a.c '#include <stdio.h>\nx = getenv("X"); f = fopen(x, "r"); puts(x);' ''
     plant node/io/a.c '#include <sys/inotify.h>\n#include <ini.h>\nx = getenv("X"); exit(1);' ''

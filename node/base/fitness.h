@@ -10,6 +10,7 @@
 #pragma once
 
 #include "proto/base/base.h"
+#include "proto/base/bits.h"
 
 /* The reasons for being unfit, from the mildest to the gravest. The member record has these bits in
  * another order. */
@@ -51,7 +52,7 @@ struct unfit_text {
 /* Returns the index of the gravest reason's bit. `reasons` must not be 0. */
 static inline unsigned unfit_gravest_bit(unsigned reasons)
 {
-    return 31 - (unsigned)__builtin_clz(reasons);
+    return BITS_LAST(reasons);
 }
 
 /* The texts of the gravest reason in a set that is not empty. */

@@ -4,6 +4,7 @@
  * set of regions is a bit mask. */
 #pragma once
 
+#include "proto/base/bits.h"
 #include "proto/wire/rpc.h"
 #include "ring/epoch.h"
 
@@ -33,7 +34,7 @@ static inline unsigned regions_counted(const struct epoch *epoch, int32_t word)
 /* Whether `regions` has as many of the `voters` as the quorum `word` needs. */
 static inline bool regions_suffice(int32_t word, unsigned voters, unsigned regions)
 {
-    const int all = __builtin_popcount(voters), some = __builtin_popcount(voters & regions);
+    const unsigned all = BITS_COUNT(voters), some = BITS_COUNT(voters & regions);
 
     return !(word == RPC_QUORUM_EACH ? some < all : 2 * some <= all);
 }

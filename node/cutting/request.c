@@ -3,6 +3,7 @@
  * Checks a client's request, and answers it when its poll has ended. */
 #include "node/cluster/region_sets.h"
 #include "node/cutting/poll.h"
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 
 enum { POLLS_MAX = 16 }; /* for each kind of token */
@@ -36,8 +37,8 @@ void poll_answer(struct cutting *cutting, struct poll *poll)
         roll_append_cursor(&poll->roll, &cursor);
     answer.cursor = buffer_bytes(&cursor);
     answer.formers = buffer_bytes(&poll->formers);
-    answer.regions = (unsigned)__builtin_popcount(regions_with_owners(poll->epoch->from) |
-                                                  regions_with_owners(poll->epoch->to));
+    answer.regions =
+        BITS_COUNT(regions_with_owners(poll->epoch->from) | regions_with_owners(poll->epoch->to));
     answer.layout = poll->roll.layout->digest;
     answer.enough = roll_enough(&poll->roll);
     rpc_answer_begin(&packed, poll->id);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/metrics/repair_report.h"
 
+#include "proto/base/bits.h"
 #include "proto/base/varint.h"
 
 static_assert(REPORT_DAMAGED == 16, "those before it have a bit of the mask each");
@@ -37,8 +38,8 @@ void repair_report_encode(const struct repair_report *report, struct report_part
     for (unsigned i = 0; i < REPORT_DAMAGED; i++)
         mask |= report->of[i] ? 1U << i : 0;
     buffer_append_u16(buffer, (uint16_t)mask);
-    for (; mask; mask &= mask - 1)
-        buffer_append_u64(buffer, report->of[__builtin_ctz(mask)]);
+    BITS_FOR_EACH (i, mask)
+        buffer_append_u64(buffer, report->of[i]);
     buffer_append_u16(buffer, (uint16_t)parts.behind.size);
     buffer_append(buffer, parts.behind.data, parts.behind.size);
     if (report->of[REPORT_DAMAGED] || parts.figures.size > 0 || copies)
@@ -62,8 +63,8 @@ bool repair_report_decode(struct bytes bytes, struct repair_report *ret_report,
     struct reader reader = {.rest = bytes};
 
     *ret_report = (struct repair_report){0};
-    for (unsigned mask = reader_u16(&reader); mask; mask &= mask - 1)
-        ret_report->of[__builtin_ctz(mask)] = reader_u64(&reader);
+    BITS_FOR_EACH (i, reader_u16(&reader))
+        ret_report->of[i] = reader_u64(&reader);
     ret_parts->behind = reader_bytes(&reader, reader_u16(&reader));
     if (reader.rest.size >= sizeof(uint64_t))
         ret_report->of[REPORT_DAMAGED] = reader_u64(&reader);

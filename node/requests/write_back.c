@@ -2,12 +2,13 @@
 #include "node/requests/write_back.h"
 
 #include "node/requests/regions/regions.h"
+#include "proto/base/bits.h"
 
 /* --- counting --- */
 
 static bool is_majority(uint32_t holders, uint32_t owners)
 {
-    return 2 * __builtin_popcount(holders & owners) > __builtin_popcount(owners);
+    return 2 * BITS_COUNT(holders & owners) > BITS_COUNT(owners);
 }
 
 static uint32_t read_owners(const struct request *request)
@@ -130,9 +131,7 @@ static void ask(struct requests *requests, struct request *request, uint32_t tar
 {
     struct request_write_back *back = &request->write_back;
 
-    for (targets &= ~back->holders & ~back->asked; targets; targets &= targets - 1) {
-        const unsigned target = (unsigned)__builtin_ctz(targets);
-
+    BITS_FOR_EACH (target, targets & ~back->holders & ~back->asked) {
         back->asked |= UINT32_C(1) << target;
         back->awaited |= UINT32_C(1) << target;
         back->last = target;
@@ -181,8 +180,8 @@ static enum request_next fail(struct requests *requests, struct request *request
                                 ? request->preflist.other_owners
                                 : read_owners(request);
     const bool syncs = late && write_back_syncs(request);
-    const struct rpc_details details = {.needed = __builtin_popcount(owners) / 2 + 1,
-                                        .got = __builtin_popcount(possible & owners),
+    const struct rpc_details details = {.needed = BITS_COUNT(owners) / 2 + 1,
+                                        .got = BITS_COUNT(possible & owners),
                                         /* only a relayed write-back reports this detail */
                                         .may_apply = true,
                                         .retry_after_ms = RETRY_LATER_MS,

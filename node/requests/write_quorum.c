@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/requests/write_quorum.h"
 
+#include "proto/base/bits.h"
 #include "proto/wire/message.h"
 
 /* How many copies of the write exist for one set of owners. Each quorum is compared with one of
@@ -22,7 +23,7 @@ static void add_outsiders(const struct write_quorum *write, const struct owner_s
                           uint32_t covered, uint32_t durably, struct copies *copies)
 {
     const uint32_t outside = (write->quorum.owners | write->options.other.owners) & ~set->owners;
-    const unsigned owner_count = (unsigned)__builtin_popcount(set->owners);
+    const unsigned owner_count = BITS_COUNT(set->owners);
     const unsigned most = MAX(owner_count, MAX(set->w, set->dw));
     unsigned failed = most - owner_count;
 
@@ -32,8 +33,8 @@ static void add_outsiders(const struct write_quorum *write, const struct owner_s
         failed +=
             (set->owners & ~covered) >> i & 1 && (target->down || target->outcome != MESSAGE_DONE);
     }
-    copies->all += MIN(failed, (unsigned)__builtin_popcount(covered & outside));
-    copies->durable += MIN(failed, (unsigned)__builtin_popcount(durably & outside));
+    copies->all += MIN(failed, BITS_COUNT(covered & outside));
+    copies->durable += MIN(failed, BITS_COUNT(durably & outside));
     copies->all = MIN(copies->all, most);
     copies->durable = MIN(copies->durable, most);
 }
@@ -45,7 +46,7 @@ static void add_outsiders(const struct write_quorum *write, const struct owner_s
 static struct copies count_copies(const struct write_quorum *write, const struct owner_set *set,
                                   bool hoped)
 {
-    const unsigned owner_count = (unsigned)__builtin_popcount(set->owners);
+    const unsigned owner_count = BITS_COUNT(set->owners);
     const uint32_t any_owner = UINT32_C(1) << PREFLIST_MAX;
     const uint32_t inside = set->owners | any_owner;
     uint32_t covered = 0, durably = 0;
@@ -70,8 +71,8 @@ static struct copies count_copies(const struct write_quorum *write, const struct
      * is only certain if the coordinator, which stores the write first, is an owner too. So with a
      * fallback as the coordinator, at most one owner counts towards `pw`. */
     copies.for_pw = write->self < write->owner_count ? copies.owners : MIN(copies.owners, 1U);
-    copies.all = MIN((unsigned)__builtin_popcount(covered & inside), owner_count);
-    copies.durable = MIN((unsigned)__builtin_popcount(durably & inside), owner_count);
+    copies.all = MIN(BITS_COUNT(covered & inside), owner_count);
+    copies.durable = MIN(BITS_COUNT(durably & inside), owner_count);
     if (covered & ~inside && write->options.sloppy)
         add_outsiders(write, set, covered, durably, &copies);
     return copies;
@@ -87,7 +88,7 @@ void write_quorum_init(struct write_quorum *write, const struct write_options *o
     write->count = list->count;
     write->quorum = (struct owner_set){(UINT32_C(1) << list->owner_count) - 1, options->w,
                                        options->pw, options->dw};
-    write->owner_count = 32U - __builtin_clz(write->quorum.owners | options->other.owners);
+    write->owner_count = BITS_LAST(write->quorum.owners | options->other.owners) + 1;
     write->self = self;
     for (unsigned i = 0; i < list->count; i++) {
         write->targets[i] =
@@ -199,7 +200,7 @@ static void ask_for_spared(struct write_quorum *write, uint64_t now_us,
                            struct write_effects *effects)
 {
     for (; write->spared; write->spared &= write->spared - 1) {
-        const unsigned owner = (unsigned)__builtin_ctz(write->spared);
+        const unsigned owner = BITS_FIRST(write->spared);
 
         if (!write->targets[owner].stood_in)
             stand_in(write, owner, now_us, effects);
@@ -344,7 +345,7 @@ static void give_up_on_silent(struct write_quorum *write)
 
 static unsigned owners_without(const struct owner_set *quorum, const struct copies *copies)
 {
-    return (unsigned)__builtin_popcount(quorum->owners) - copies->owners;
+    return BITS_COUNT(quorum->owners) - copies->owners;
 }
 
 /* Whether the quorum still lacks acks from the first `preferred` owners that are up. After half of

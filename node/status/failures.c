@@ -6,6 +6,7 @@
  * fails. For the same reason, a bucket that fails is not hidden by a busier one. */
 #include "node/status/advice.h"
 #include "node/status/status.h"
+#include "proto/base/bits.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -50,9 +51,9 @@ static void describe(enum rpc_method method, struct blame_tally tally, struct bu
                    text->size > 0 ? "; " : "", rpc_method_text(method), tally.failures,
                    tally.answers);
     append_words(text, counts);
-    for (uint64_t codes = tally.codes; codes; codes &= codes - 1) {
-        append_words(text, rpc_error_text((enum rpc_error)__builtin_ctzll(codes)));
-        append_words(text, codes & (codes - 1) ? " or " : "");
+    BITS_FOR_EACH (code, tally.codes) {
+        append_words(text, rpc_error_text((enum rpc_error)code));
+        append_words(text, code < BITS_LAST(tally.codes) ? " or " : "");
     }
 }
 

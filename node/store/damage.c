@@ -2,6 +2,7 @@
 #include "node/store/damage.h"
 
 #include "node/store/private.h"
+#include "proto/base/bits.h"
 
 /* A damage marker has this value in its field `mint`. No real actor has it, because a run is 64
  * random bits and so is not 0. */
@@ -38,7 +39,7 @@ static struct store_key without_name(const struct store_key *key)
 
 struct entry *store_nameless_marker(const struct store *store, const struct store_key *key)
 {
-    const unsigned shift = 64 - (unsigned)__builtin_ctz(store->options.partitions);
+    const unsigned shift = 64 - BITS_FIRST(store->options.partitions);
     struct store_key marker = without_name(key);
     struct entry *entry;
 

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "proto/base/base.h"
+#include "proto/base/bits.h"
 
 struct prng {
     uint64_t state; /* any value is a good seed */
@@ -28,7 +29,7 @@ static inline uint64_t prng_next(struct prng *prng)
 static inline uint64_t prng_below(struct prng *prng, uint64_t bound)
 {
     assert(bound > 0);
-    return (uint64_t)(((unsigned __int128)prng_next(prng) * bound) >> 64);
+    return (uint64_t)(((uint128)prng_next(prng) * bound) >> 64);
 }
 
 /* True in `per_million` of a million cases. */

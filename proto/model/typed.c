@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/model/typed.h"
 
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "proto/model/object_private.h"
 #include "proto/model/typed_private.h"
@@ -276,7 +277,7 @@ static uint64_t name_hash(struct bytes name, uint64_t seed)
 
 static unsigned count_names(const struct object *object, enum data_type type, uint64_t wall_ms)
 {
-    const size_t mask = ((size_t)4 << (31 - __builtin_clz(object->version_count))) - 1;
+    const size_t mask = ((size_t)4 << BITS_LAST(object->version_count)) - 1;
     CLEANUP(mem_freep) uint32_t *table = mem_alloc((mask + 1) * sizeof(*table));
     unsigned count = 0;
 

@@ -11,6 +11,7 @@
  * is empty, and its value is the duration (u64) by which each change renews it. */
 #pragma once
 
+#include "proto/base/bits.h"
 #include "proto/model/object.h"
 
 enum data_type { DATA_NONE, DATA_COUNTER, DATA_SET, DATA_MAP, DATA_PLAIN };
@@ -85,7 +86,7 @@ unsigned object_types(const struct object *object, uint64_t wall_ms);
 
 static inline enum data_type data_type_first(unsigned types)
 {
-    return types ? (enum data_type)__builtin_ctz(types) : DATA_NONE;
+    return types ? (enum data_type)BITS_FIRST(types) : DATA_NONE;
 }
 
 /* A quick check for a non-empty set: true only if all versions are set elements, and the first

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/wire/auth.h"
 
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "proto/base/text_file.h"
 #include "proto/crypto/identity.h"
@@ -168,7 +169,7 @@ bool auth_line(const struct auth_token *token, struct buffer *text)
     append_limits(token, text);
     buffer_append(text, " ", 1);
     hex_append(text, bytes_of(token->digest, AUTH_DIGEST_SIZE));
-    for (unsigned i = (unsigned)__builtin_popcount(token->exact); i < token->prefix_count; i++) {
+    for (unsigned i = BITS_COUNT(token->exact); i < token->prefix_count; i++) {
         const char *quote = needs_quotes(token, i) ? "\"" : "";
 
         buffer_append(text, " ", 1);

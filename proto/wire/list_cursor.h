@@ -5,6 +5,7 @@
  * makes them for Redis's SCAN, so this never changes. */
 #pragma once
 
+#include "proto/base/bits.h"
 #include "proto/base/hash.h"
 
 enum { LIST_CURSOR_SIZE = 16 };
@@ -14,7 +15,7 @@ static inline uint64_t list_cursor_check(const uint8_t ring_seed[static HASH_KEY
                                          struct bytes prefix, bool registers)
 {
     const uint64_t query = ring_position(ring_seed, bucket, prefix) + registers;
-    const unsigned __int128 product = (unsigned __int128)position * query;
+    const uint128 product = (uint128)position * query;
 
     return (((uint64_t)product + position) ^ (uint64_t)(product >> 64)) + query;
 }

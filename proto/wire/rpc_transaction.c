@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/wire/rpc_transaction.h"
 
+#include "proto/base/bits.h"
 #include "proto/msgpack/read.h"
 #include "proto/msgpack/write.h"
 #include "proto/wire/rpc_options.h"
@@ -147,9 +148,9 @@ static const char *check_combination(unsigned given)
 {
     if (!(given & (CHANGES | CONDITIONS)))
         return "needs a change ('put', 'add' or 'delete') or a condition";
-    if (__builtin_popcount(given & CHANGES) > 1)
+    if (BITS_COUNT(given & CHANGES) > 1)
         return "may have only one of 'put', 'add' and 'delete'";
-    if (__builtin_popcount(given & CONDITIONS) > 1)
+    if (BITS_COUNT(given & CONDITIONS) > 1)
         return "may have only one of 'if_match', 'if_absent' and 'if_exists'";
     if (given & BOUNDS && !(given & 1 << FIELD_ADD))
         return "may have 'min' and 'max' only with 'add'";

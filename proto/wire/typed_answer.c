@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/wire/typed_answer.h"
 
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 
 #include <inttypes.h>
@@ -129,9 +130,9 @@ void items_pack_answer(struct items *items, unsigned types, struct map_writer *m
         pack_str(pack_key(map, "type"), data_type_name(data_type_first(types)));
     else
         pack_nil(pack_key(map, "type"));
-    pack_array(pack_key(map, "others"), (uint32_t)__builtin_popcount(others));
-    for (unsigned left = others; left; left &= left - 1)
-        pack_str(map->buffer, data_type_name(data_type_first(left)));
+    pack_array(pack_key(map, "others"), BITS_COUNT(others));
+    BITS_FOR_EACH (type, others)
+        pack_str(map->buffer, data_type_name((enum data_type)type));
     if (items->count > 0 && items->at[0].kind == ITEM_COUNTER) {
         pack_int(pack_key(map, "value"), items->at[0].count);
         if (items->at[0].expires_ms > 0)

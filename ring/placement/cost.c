@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/placement/cost.h"
 
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "proto/base/prng.h"
 

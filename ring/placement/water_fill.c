@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ring/placement/water_fill.h"
 
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 
 /* A water level: replicas per unit of weight, as a fraction. */

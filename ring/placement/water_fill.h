@@ -7,8 +7,6 @@
 
 #include "ring/placement/placement.h"
 
-__extension__ typedef unsigned __int128 uint128;
-
 enum { SHARE_BITS = 20 }; /* shares are fixed-point: slots << SHARE_BITS */
 
 /* Returns the lowest limit on replicas per zone that still lets each partition have all its

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Plans for members that are removed without handing over their data. */
+#include "proto/base/bits.h"
 #include "ring/plan/planner.h"
 
 #include <stdio.h>
@@ -90,11 +91,11 @@ void planner_name_losses(struct planner *planner, const struct changes *all)
                        given_up);
         planner_add_risk(planner, text);
     }
-    for (unsigned left = loss.regions & ~before.regions; left; left &= left - 1) {
+    BITS_FOR_EACH (region, loss.regions & ~before.regions) {
         (void)snprintf(text, sizeof(text),
                        "writes that only the region %s has are lost; the last lag of its nodes "
                        "shows how far back they reach",
-                       input->epoch->from->regions[__builtin_ctz(left)].name);
+                       input->epoch->from->regions[region].name);
         planner_add_risk(planner, text);
     }
 }

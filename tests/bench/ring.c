@@ -3,6 +3,7 @@
  * How evenly a layout spreads its partitions, and how many copies move when one node joins or
  * leaves, both against the best that could be had. Judges the bars below and fails if one is
  * missed. `--quick` draws fewer seeds and leaves out what is only printed. */
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "proto/base/prng.h"
 #include "ring/layout.h"
@@ -197,7 +198,7 @@ static void measure_load(const struct row *row, const struct table *table,
 
             seen |= 1u << zone_number(&layout->members[member]);
         }
-        result->zones_shared += (unsigned)__builtin_popcount(seen) < layout->owner_count;
+        result->zones_shared += BITS_COUNT(seen) < layout->owner_count;
     }
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/admin/figures.h"
 
+#include "proto/base/bits.h"
 #include "proto/base/varint.h"
 
 enum { FORMAT = 1, LIST_FIELDS_MAX = 64 };
@@ -94,8 +95,8 @@ static void append_list(struct buffer *buffer, const uint64_t *fields, unsigned 
     for (unsigned i = 0; i < count; i++)
         mask |= (uint64_t)(fields[i] != 0) << i;
     buffer_append_varint(buffer, mask);
-    for (; mask; mask &= mask - 1)
-        buffer_append_varint(buffer, fields[__builtin_ctzll(mask)]);
+    BITS_FOR_EACH (i, mask)
+        buffer_append_varint(buffer, fields[i]);
 }
 
 static void append_intervals(struct buffer *buffer, const struct timeline *timeline)
@@ -133,8 +134,8 @@ static void read_list(struct reader *reader, uint64_t *ret_fields, unsigned coun
 {
     uint64_t fields[LIST_FIELDS_MAX] = {0};
 
-    for (uint64_t mask = reader_varint(reader); mask; mask &= mask - 1)
-        fields[__builtin_ctzll(mask)] = reader_varint(reader);
+    BITS_FOR_EACH (i, reader_varint(reader))
+        fields[i] = reader_varint(reader);
     memcpy(ret_fields, fields, count * sizeof(*fields));
 }
 

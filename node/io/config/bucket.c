@@ -2,6 +2,7 @@
 #include "node/io/config/private.h"
 #include "node/io/config/text.h"
 #include "node/io/config/value.h"
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_options.h"
 
@@ -38,12 +39,12 @@ static const char *allowed_values(const struct rpc_option_row *option, char text
 
 static const char *allowed_keys(char text[static LIST_SIZE])
 {
+    const uint64_t options = rpc_options_per_bucket();
     size_t size = 0;
 
-    for (uint64_t left = rpc_options_per_bucket(); left; left &= left - 1) {
-        size +=
-            (size_t)snprintf(text + size, LIST_SIZE - size, "%s%s", rpc_option_first(left)->name,
-                             left & (left - 1) ? ", " : ", keep_deletes and sorted");
+    BITS_FOR_EACH (i, options) {
+        size += (size_t)snprintf(text + size, LIST_SIZE - size, "%s%s", rpc_option_at(i)->name,
+                                 i < BITS_LAST(options) ? ", " : ", keep_deletes and sorted");
         assert(size < LIST_SIZE);
     }
     return text;
@@ -206,8 +207,8 @@ int config_set_bucket(struct config *config, const char *section, const char *ke
 
 void config_print_bucket(const struct node_bucket *bucket, struct buffer *text)
 {
-    for (uint64_t left = bucket->options.set; left; left &= left - 1) {
-        const struct rpc_option_row *option = rpc_option_first(left);
+    BITS_FOR_EACH (i, bucket->options.set) {
+        const struct rpc_option_row *option = rpc_option_at(i);
         const int64_t number = rpc_option_number(option, &bucket->options);
         char digits[VALUE_TEXT_SIZE];
         const char *value = digits;

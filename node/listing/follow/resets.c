@@ -3,6 +3,7 @@
  * What becomes of a partition in which the follower has no majority of valid bookmarks: an error,
  * or a reset. The cause of each reset goes to the metrics, to the log and to the client. */
 #include "node/listing/follow/follow.h"
+#include "proto/base/bits.h"
 
 /* Each cause is logged at most this often, because thousands of followers may share it. */
 enum { LOG_EVERY_MS = 10000 };
@@ -98,5 +99,5 @@ void resets_report(struct listing *listing, const struct follow_round *round,
         log_reset(listing, round->request.bucket, cause);
     }
     if (causes != 0)
-        pack_text(pack_key(answer, "reset_cause"), reset_cause_name(__builtin_ctz(causes)));
+        pack_text(pack_key(answer, "reset_cause"), reset_cause_name(BITS_FIRST(causes)));
 }

@@ -11,6 +11,7 @@
 #include "node/requests/regions/regions.h"
 #include "node/requests/types/types.h"
 #include "node/requests/writing.h"
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "proto/wire/rpc_whole.h"
 #include "repair/merkle.h"
@@ -158,7 +159,7 @@ static bool is_synced(const struct request *request, const struct object *object
     object_encode(object, &encoded);
     holders = read_quorum_holders(&request->read_quorum, buffer_bytes(&encoded)) &
               ~request->reading.unsynced;
-    return (unsigned)__builtin_popcount(holders) >= MAX(request->w, MAX(request->pw, request->dw));
+    return BITS_COUNT(holders) >= MAX(request->w, MAX(request->pw, request->dw));
 }
 
 /* Leaves the key's content as it is. If that may not be synced, it is replicated like a repeated

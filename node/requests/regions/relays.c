@@ -6,6 +6,7 @@
 #include "node/requests/reading.h"
 #include "node/requests/regions/regions.h"
 #include "node/requests/write_back.h"
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 
 #include <stdio.h>
@@ -94,15 +95,14 @@ bool relays_refuse(struct requests *requests, struct request *request)
     if (quorum == 0)
         return false;
     voters = regions_with_owners(layout);
-    for (unsigned left = others_among(request, voters); left; left &= left - 1) {
-        if (path_is_full(requests->peers, (unsigned)__builtin_ctz(left), request->value.size,
+    BITS_FOR_EACH (region, others_among(request, voters)) {
+        if (path_is_full(requests->peers, region, request->value.size,
                          !request->writes && !rpc_method_is(request->method, RPC_ON_REGISTER)))
-            full |= left & -left;
+            full |= 1U << region;
     }
-    if (full == 0 ||
-        (quorum == RPC_QUORUM_GLOBAL && 2 * __builtin_popcount(full) < __builtin_popcount(voters)))
+    if (full == 0 || (quorum == RPC_QUORUM_GLOBAL && 2 * BITS_COUNT(full) < BITS_COUNT(voters)))
         return false;
-    details.region = layout->regions[__builtin_ctz(full)].name;
+    details.region = layout->regions[BITS_FIRST(full)].name;
     request_fail(requests, request, RPC_OVERLOADED, &details,
                  "the link to region %s is full of requests that wait for it; try again later",
                  details.region);
@@ -164,14 +164,13 @@ bool relays_refuse_write(struct requests *requests, struct request *request)
     const char *ending;
     unsigned lost = 0, first;
 
-    for (unsigned left = others_among(request, quorum.voters[0] | quorum.voters[1]); left;
-         left &= left - 1) {
-        if (why_out_of_reach(requests, request, (unsigned)__builtin_ctz(left)))
-            lost |= left & -left;
+    BITS_FOR_EACH (region, others_among(request, quorum.voters[0] | quorum.voters[1])) {
+        if (why_out_of_reach(requests, request, region))
+            lost |= 1U << region;
     }
     if (are_enough(request, &quorum, ~lost))
         return false;
-    first = (unsigned)__builtin_ctz(lost);
+    first = BITS_FIRST(lost);
     details.region = request->preflist.epoch->from->regions[first].name;
     origin = options_origin(request, RPC_OPTION_W);
     ending = name_missed(&origin, quorum.word, what);
@@ -353,8 +352,8 @@ static void begin_asking(struct requests *requests, struct request *request, str
     relays->open = relays->quorum.others & ~relays->met;
     request->regions.relays = relays;
     request_charge(requests, request, sizeof(*relays));
-    for (unsigned left = relays->open; left; left &= left - 1)
-        ask_next_owner(requests, request, (unsigned)__builtin_ctz(left));
+    BITS_FOR_EACH (region, relays->open)
+        ask_next_owner(requests, request, region);
     request_arm(requests, request);
 }
 
@@ -373,11 +372,11 @@ static unsigned holders_of(const struct relays *read, struct bytes merged)
 {
     unsigned holders = 0;
 
-    for (unsigned left = read->met; left; left &= left - 1) {
-        const struct relay_result *result = &read->at[__builtin_ctz(left)].result;
+    BITS_FOR_EACH (region, read->met) {
+        const struct relay_result *result = &read->at[region].result;
 
         if (!(result->flags & RELAY_UNSETTLED) && bytes_equal(result->object, merged))
-            holders |= left & -left;
+            holders |= 1U << region;
     }
     return holders;
 }
@@ -410,10 +409,9 @@ static void relay_unawaited(struct requests *requests, struct request *request)
     const struct epoch *epoch = request->preflist.epoch;
     struct message message = message_for(requests, request);
 
-    for (unsigned left = others_among(request, regions_with_owners(epoch->from) |
-                                                   regions_with_owners(epoch->to));
-         left; left &= left - 1)
-        relay_unawaited_to(requests, request, (unsigned)__builtin_ctz(left), &message);
+    BITS_FOR_EACH (region, others_among(request, regions_with_owners(epoch->from) |
+                                                     regions_with_owners(epoch->to)))
+        relay_unawaited_to(requests, request, region, &message);
 }
 
 enum request_next relays_spread(struct requests *requests, struct request *request,
@@ -571,7 +569,7 @@ void relays_expire(struct request *request)
         return;
     relays->late |= relays->open;
     while (relays->open)
-        stop_waiting_for(relays, (unsigned)__builtin_ctz(relays->open));
+        stop_waiting_for(relays, BITS_FIRST(relays->open));
 }
 
 void relays_end(struct request *request)
@@ -588,7 +586,7 @@ int relays_failed(const struct request *request, unsigned regions)
     const struct relays *relays = request->regions.relays;
     const unsigned failed = regions & relays->quorum.others & ~relays->met & ~relays->open;
 
-    return failed ? __builtin_ctz(failed) : -1;
+    return failed ? (int)BITS_FIRST(failed) : -1;
 }
 
 struct relay_failure {
@@ -641,9 +639,8 @@ void relays_pack(const struct request *request, struct map_writer *map)
     const unsigned met = relays ? relays->met : 0; /* a write that stores nothing has no relays */
     struct buffer *answer = pack_key(map, "regions");
 
-    pack_map(answer, (uint32_t)__builtin_popcount(met));
-    for (unsigned left = met; left; left &= left - 1) {
-        const unsigned region = (unsigned)__builtin_ctz(left);
+    pack_map(answer, BITS_COUNT(met));
+    BITS_FOR_EACH (region, met) {
         const struct relay_result *result = &relays->at[region].result;
         struct map_writer acks;
 

@@ -4,6 +4,7 @@
 #include "node/store/private.h"
 #include "node/store/upkeep/pace.h"
 #include "node/store/upkeep/space.h"
+#include "proto/base/bits.h"
 
 #include <inttypes.h>
 
@@ -208,8 +209,7 @@ static bool is_worth_rewriting(const struct store *store, const struct segment *
 /* Retired dictionaries are not counted, because they are about to be removed. */
 static unsigned count_dictionaries(const struct store *store)
 {
-    return store->dictionaries.count -
-           (unsigned)__builtin_popcount(store_dictionaries_retired(store));
+    return store->dictionaries.count - BITS_COUNT(store_dictionaries_retired(store));
 }
 
 /* A dictionary keeps its slot for as long as any record needs it. So a new one must be an eighth

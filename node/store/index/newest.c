@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/private.h"
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 
 #include <stdlib.h>
@@ -20,7 +21,7 @@ void store_skip_sequences(struct store *store, uint64_t next)
 
 static unsigned partition_bits(const struct store *store)
 {
-    return (unsigned)__builtin_ctz(store->options.partitions);
+    return BITS_FIRST(store->options.partitions);
 }
 
 static struct merkle_range partition_range(const struct store *store, unsigned partition)

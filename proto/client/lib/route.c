@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/route.h"
 
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "proto/model/register.h"
 #include "proto/msgpack/tree.h"
@@ -26,8 +27,7 @@ static bool decode_numbers(struct route *route, const msgpack_object *map)
         !unpack_uint(unpack_find(map, "owner_count"), ROUTE_OWNERS_MAX, &owner_count) ||
         !unpack_bytes(unpack_find(map, "seed"), &seed))
         return false;
-    if (partitions == 0 || (partitions & (partitions - 1)) || owner_count == 0 ||
-        seed.size != sizeof(route->ring_seed))
+    if (BITS_COUNT(partitions) != 1 || owner_count == 0 || seed.size != sizeof(route->ring_seed))
         return false;
     route->partitions = (unsigned)partitions;
     route->owner_count = (unsigned)owner_count;
@@ -185,7 +185,7 @@ const uint16_t *route_owners(const struct route *route, struct bytes bucket, str
     if (route->partitions > 1) {
         partition =
             groups_position(&route->groups, route->ring_seed, route->partitions, bucket, key) >>
-            (64 - (unsigned)__builtin_ctz(route->partitions));
+            (64 - BITS_FIRST(route->partitions));
     }
     assert(partition < route->partitions);
     return &route->owners[partition * route->owner_count];

@@ -3,6 +3,7 @@
  * Reads the names in a path, the query, and the headers that are options. What a route does not
  * accept is refused, since a condition or quorum that is silently ignored can lose data. */
 #include "proto/base/base64.h"
+#include "proto/base/bits.h"
 #include "proto/client/lib/ttl.h"
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/client/shoal.h"
@@ -230,8 +231,8 @@ static bool read_parameter(struct http_request *request, struct bytes value, con
 /* Names are decoded last, because the parameter `base64` may follow those that it applies to. */
 static bool finish_texts(struct http_request *request)
 {
-    for (uint64_t rest = request->options.given; rest; rest &= rest - 1) {
-        const struct parameter *row = &parameters[__builtin_ctzll(rest)];
+    BITS_FOR_EACH (i, request->options.given) {
+        const struct parameter *row = &parameters[i];
         void *field = (char *)&request->options + row->offset;
 
         if (row->kind == NAME && request->options.base64 &&

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/cli/histogram.h"
 
+#include "proto/base/bits.h"
+
 /* With N = 2^HISTOGRAM_SUB_BITS, each value below N has its own bucket. Above that, each power of
  * two is divided into N buckets. */
 static unsigned bucket_of(uint64_t us)
@@ -11,7 +13,7 @@ static unsigned bucket_of(uint64_t us)
     us = MIN(us, top);
     if (us < 1 << HISTOGRAM_SUB_BITS)
         return (unsigned)us;
-    shift = 63 - (unsigned)__builtin_clzll(us) - HISTOGRAM_SUB_BITS;
+    shift = BITS_LAST(us) - HISTOGRAM_SUB_BITS;
     return ((shift + 1) << HISTOGRAM_SUB_BITS) +
            (unsigned)((us >> shift) - (1 << HISTOGRAM_SUB_BITS));
 }

@@ -3,6 +3,7 @@
  * The pairs of levels that are worth measuring, and what follows from their definitions
  * (deploy/manual/use/quorums.md). The others add nothing: while an owner is up, `any` behaves like
  * `one`, and with three owners `two` and `three` are `quorum` and `all`. */
+#include "proto/base/bits.h"
 #include "proto/tool/consistency/survey.h"
 
 struct levels {
@@ -55,7 +56,7 @@ static unsigned fewest_to_stop(const struct survey *survey, enum shoal_consisten
     unsigned fewest = UINT32_MAX;
 
     for (unsigned stopped = 1; stopped < 1U << survey->region_count; stopped++) {
-        const unsigned left = survey->region_count - (unsigned)__builtin_popcount(stopped);
+        const unsigned left = survey->region_count - BITS_COUNT(stopped);
         unsigned failed = 0;
 
         for (unsigned i = 0; i < survey->region_count; i++) {

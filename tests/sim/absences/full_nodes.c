@@ -8,6 +8,7 @@
  *  - the returning node does so, although another member is full too
  *  - the removal and the return do not both end by themselves once there is room again */
 #include "node/machine.h"
+#include "proto/base/bits.h"
 #include "tests/sim/absences/stages.h"
 #include "tests/sim/scenarios/scenario.h"
 
@@ -147,8 +148,8 @@ static bool waits_for_purge(const struct node *node, bool for_disk, bool others_
 /* Whether a full member holds up the move, although a purge would give it room. */
 static bool some_wait_for_purge(const struct sim_cluster *cluster, struct filled filled)
 {
-    for (unsigned left = filled.brim & cluster->driver.members; left; left &= left - 1) {
-        const struct machine *machine = &cluster->driver.machines[__builtin_ctz(left)];
+    BITS_FOR_EACH (index, filled.brim & cluster->driver.members) {
+        const struct machine *machine = &cluster->driver.machines[index];
         const bool others_full = filled.brim & cluster->driver.members & ~(1U << machine->index);
 
         for (unsigned loop = 0; loop < machine->loops; loop++) {

@@ -5,6 +5,7 @@
  * must hold afterwards. */
 #include "node/control/machine.h"
 #include "node/machine.h"
+#include "proto/base/bits.h"
 #include "tests/sim/absences/stages.h"
 #include "tests/sim/world/cluster.h"
 
@@ -97,8 +98,7 @@ static bool put_must_succeed(const struct sim_cluster *cluster, unsigned node, u
             if (cluster->driver.machines[k].id == preflist_member(&preflist, i)->id)
                 up |= (machines >> k & 1) << i;
     }
-    return __builtin_popcount(up) >=
-               (int)MAX(2U, view->layout->regions[preflist.region].copies / 2U + 1) &&
+    return BITS_COUNT(up) >= MAX(2U, view->layout->regions[preflist.region].copies / 2U + 1) &&
            up & ((1U << preflist.list.owner_count) - 1) &&
            (!preflist.other_owners || up & preflist.other_owners);
 }
@@ -183,8 +183,8 @@ bool second_failure_run(struct sim_cluster *cluster, unsigned victim)
     unsigned copies;
     const unsigned neighbours = neighbours_of(cluster, victim, &copies);
     unsigned left = neighbours;
-    const bool heals = stage >= REMOVAL_DONE && __builtin_popcount(neighbours) >= (int)copies &&
-                       prng_chance(prng, 700000);
+    const bool heals =
+        stage >= REMOVAL_DONE && BITS_COUNT(neighbours) >= copies && prng_chance(prng, 700000);
 
     if (!stages_run_to(cluster, victim, MIN(stage, (enum stage)REMOVAL_DONE)))
         return false;
@@ -198,7 +198,7 @@ bool second_failure_run(struct sim_cluster *cluster, unsigned victim)
         left &= ~(1U << next);
         if (!kill_and_check(cluster, next))
             return false;
-    } while (!heals && __builtin_popcount(working(cluster) & (left | 1U << victim)) > 2);
+    } while (!heals && BITS_COUNT(working(cluster) & (left | 1U << victim)) > 2);
     if (heals) {
         absences_end(cluster);
         absences_set_clients(cluster, true);
@@ -206,8 +206,8 @@ bool second_failure_run(struct sim_cluster *cluster, unsigned victim)
             return false;
         absences_set_clients(cluster, false);
     }
-    for (unsigned dead = neighbours & ~left; dead; dead &= dead - 1)
-        driver_start(&cluster->driver, (unsigned)__builtin_ctz(dead));
+    BITS_FOR_EACH (dead, neighbours & ~left)
+        driver_start(&cluster->driver, dead);
     repair_victim(cluster);
     return cluster_quiet(cluster);
 }

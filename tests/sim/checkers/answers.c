@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Answers to clients, held against what is known when they arrive. */
+#include "proto/base/bits.h"
 #include "tests/sim/checkers/levels.h"
 #include "tests/sim/checkers/parts.h"
 
@@ -130,7 +131,7 @@ static void check_overlap(struct checker *checker, const struct op *op)
 
 static unsigned count_bits(unsigned bits)
 {
-    return (unsigned)__builtin_popcount(bits);
+    return BITS_COUNT(bits);
 }
 
 /* Whether the disks bear out the acks of a put. The machines in `others` count as having it, too.

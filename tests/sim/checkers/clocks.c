@@ -3,6 +3,7 @@
  * Measures how far the time of each loop is from the right one. The other checkers allow for that
  * error, and not for the error of a machine's clock. With one wrong clock it must be small. */
 #include "node/machine.h"
+#include "proto/base/bits.h"
 #include "tests/sim/world/cluster.h"
 
 enum { ERROR_MS_MAX = 2000 }; /* a slow answer tells the time no better */
@@ -51,7 +52,7 @@ void clocks_stepped(struct sim_cluster *cluster, const struct driver_part *part)
     checker->ahead_ms[machine] =
         MAX(checker->ahead_ms[machine], MAX(error_ms, part->machine->skew_ms));
     cluster->ahead |= (unsigned)(error_ms > 0) << machine;
-    if (__builtin_popcount(checker->wrong_clocks) == 1 && !checker->sole_member &&
+    if (BITS_COUNT(checker->wrong_clocks) == 1 && !checker->sole_member &&
         node->env.wall_is_known && node->env.wall_uncertainty_ms == 0 &&
         MAX(error_ms, -error_ms) > ERROR_MS_MAX)
         checker_broken(checker, 12, -1, "one wrong clock has moved the time of node %u by %lld ms",

@@ -3,6 +3,7 @@
  * The end of a run: the cluster must heal by itself, and then hold what the ledger says. */
 #include "node/machine.h"
 #include "node/store/state_file.h"
+#include "proto/base/bits.h"
 #include "tests/sim/checkers/inspect.h"
 #include "tests/sim/world/cluster.h"
 
@@ -26,7 +27,7 @@ struct store_key cluster_store_key(const struct sim_cluster *cluster, unsigned k
     at.bucket = ledger_bucket(key);
     at.key = ledger_key_bytes(key);
     at.position = sim_position(cluster, at.bucket, at.key);
-    at.partition = (unsigned)(at.position >> (64 - __builtin_ctz(cluster->partitions)));
+    at.partition = (unsigned)(at.position >> (64 - BITS_FIRST(cluster->partitions)));
     return at;
 }
 
@@ -50,7 +51,7 @@ static struct merkle_sum partition_sum(const struct sim_cluster *cluster, const 
                                        unsigned partition)
 {
     const struct merkle_source source = store_merkle_source(store);
-    const unsigned bits = (unsigned)__builtin_ctz(cluster->partitions);
+    const unsigned bits = BITS_FIRST(cluster->partitions);
 
     return source.sum(source.context, merkle_part((struct merkle_range){0}, bits, partition));
 }
@@ -114,7 +115,7 @@ static const char *unrest(const struct sim_cluster *cluster)
 {
     const struct driver *driver = &cluster->driver;
 
-    if (cluster_serving(cluster) < (unsigned)__builtin_popcount(driver->members))
+    if (cluster_serving(cluster) < BITS_COUNT(driver->members))
         return "a node does not serve";
     if (membership_unfinished(cluster))
         return membership_unfinished(cluster);
@@ -182,7 +183,7 @@ static uint64_t rate_limit_us(const struct sim_cluster *cluster)
             bytes += running_sum(cluster, i, partition).bytes;
         most = MAX(most, bytes);
     }
-    return most * (unsigned)__builtin_popcount(driver->members) * SECOND_US / rate;
+    return most * BITS_COUNT(driver->members) * SECOND_US / rate;
 }
 
 bool cluster_quiet(struct sim_cluster *cluster)
@@ -389,7 +390,7 @@ static void judge_key(struct sim_cluster *cluster, unsigned key, const struct bu
 
 static bool has_marked_partition(const struct sim_cluster *cluster, unsigned node)
 {
-    const unsigned shift = 64 - (unsigned)__builtin_ctz(cluster->partitions);
+    const unsigned shift = 64 - BITS_FIRST(cluster->partitions);
 
     for (unsigned p = 0; driver_is_member(&cluster->driver, node) && p < cluster->partitions; p++) {
         const struct merkle_source source = store_merkle_source(

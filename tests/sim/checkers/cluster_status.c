@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What nodes say of themselves and of each other when all is quiet. */
+#include "proto/base/bits.h"
 #include "proto/msgpack/tree.h"
 #include "tests/sim/world/cluster.h"
 
@@ -63,7 +64,7 @@ static bool check_members(const struct sim_cluster *cluster, const msgpack_objec
                  !is_true(member, "udp_blocked") && !is_text(member, "disk", "failed") &&
                  !is_unfit_for_no_reason(member);
     }
-    return alive == __builtin_popcount(cluster->driver.members);
+    return alive == (int)BITS_COUNT(cluster->driver.members);
 }
 
 /* False: not all believe each other alive, or something is still under way. */

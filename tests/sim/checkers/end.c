@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What must hold when the faults are over and the cluster is quiet. */
+#include "proto/base/bits.h"
 #include "tests/sim/checkers/parts.h"
 
 static bool promised(const struct checker *checker, const struct op *op)
 {
     const struct value *value = &checker->ledger.values[op->value];
-    int lost = __builtin_popcount(value->lost | op->lost);
+    int lost = (int)BITS_COUNT(value->lost | op->lost);
 
     if (checker->sites.count > 0) {
         return reach_outlives(&op->reach, &checker->sites, op->begin_us, value->lost | op->lost,
@@ -19,7 +20,7 @@ static bool promised(const struct checker *checker, const struct op *op)
         lost >= (int)(checker->n_max - checker->copies_lacking))
         return false;
     return lost < op->owners + op->fallbacks ||
-           (op->kind == OP_PUT && __builtin_popcount(value->lost_synced | op->lost) < op->durable);
+           (op->kind == OP_PUT && (int)BITS_COUNT(value->lost_synced | op->lost) < op->durable);
 }
 
 static bool is_lost(const struct checker *checker, const struct op *op)

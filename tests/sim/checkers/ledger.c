@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/checkers/ledger.h"
 
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "tests/sim/queries/documents.h"
 
@@ -239,7 +240,7 @@ bool ledger_escapes_by_rescue(const struct ledger *ledger, unsigned value, const
 
 bool ledger_still_due(const struct op *write)
 {
-    return !write->lost_silently && __builtin_popcount(write->wiped) < write->owners;
+    return !write->lost_silently && (int)BITS_COUNT(write->wiped) < write->owners;
 }
 
 void ledger_add_due(struct ledger *ledger, const struct op *write, unsigned n_max)

@@ -2,6 +2,7 @@
 #include "node/control/machine.h"
 #include "node/machine.h"
 #include "node/store/private.h"
+#include "proto/base/bits.h"
 #include "tests/sim/world/cluster.h"
 
 #include <stdio.h>
@@ -149,8 +150,7 @@ static bool is_clogged_one_of_two(const struct sim_cluster *cluster, const struc
         cluster->driver.machines[index].clogged_in == cluster->membership.epoch->changed;
 
     return excused(EXCUSE_COPY_DEFERRED, was_clogged && epoch->to->region_count == 1 &&
-                                             __builtin_popcount(owners) == 2 &&
-                                             owners == survivors);
+                                             BITS_COUNT(owners) == 2 && owners == survivors);
 }
 
 /* When regions are added or removed, the owners that copy need the writes of all regions. */

@@ -4,6 +4,7 @@
  * tries every quorum that a proposer could reach. Random gets would miss most of these. */
 #include "node/machine.h"
 #include "node/store/private.h"
+#include "proto/base/bits.h"
 #include "tests/sim/world/cluster.h"
 
 #include <inttypes.h>
@@ -57,7 +58,7 @@ unsigned register_owners(const struct sim_cluster *cluster, unsigned key)
 
 static unsigned count_of(unsigned machines)
 {
-    return (unsigned)__builtin_popcount(machines);
+    return BITS_COUNT(machines);
 }
 
 /* Without a version, a state has begun again after a purge. */
@@ -116,7 +117,7 @@ static bool are_one_of_several_sites(const struct sim_cluster *cluster, unsigned
                                      unsigned owners)
 {
     const struct sites *sites = &cluster->checker.sites;
-    const unsigned site = sites->machines[sites_find(sites, (unsigned)__builtin_ctz(losers))];
+    const unsigned site = sites->machines[sites_find(sites, BITS_FIRST(losers))];
 
     return sites->count > 0 && !(losers & ~site) && owners & ~site;
 }

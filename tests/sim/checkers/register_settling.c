@@ -6,6 +6,7 @@
  * with the same owners. A value that is shown must be one that some node had during the listing,
  * and the register may be left out only if a majority had none. */
 #include "node/listing/page.h"
+#include "proto/base/bits.h"
 #include "proto/model/transaction_state.h"
 #include "tests/sim/world/cluster.h"
 
@@ -188,8 +189,7 @@ static bool may_be_left_out(unsigned key)
         const unsigned sets[] = {held->copies[i].asked & near, held->copies[i].other & near};
 
         for (unsigned k = 0; k < ARRAY_SIZE(sets); k++) {
-            if (2 * __builtin_popcount(sets[k] & seen.keys[key].valueless) >
-                __builtin_popcount(sets[k]))
+            if (2 * BITS_COUNT(sets[k] & seen.keys[key].valueless) > BITS_COUNT(sets[k]))
                 return true;
         }
     }

@@ -4,6 +4,7 @@
  *
  * A *position* is a place and a key, counted in the walk's direction. An entry does not say under
  * which of its values it comes, so the checker tries each of them. */
+#include "proto/base/bits.h"
 #include "tests/sim/world/cluster.h"
 
 enum { POSITIONS = DOCUMENT_PLACES * LEDGER_KEYS, OPS_CHECKED = 3000, ROUNDING_US = 2000 };
@@ -67,7 +68,7 @@ static void check_repeats(struct sim_cluster *cluster, const struct walk *walk, 
         places |= at->places;
         count++;
     }
-    if (count > (unsigned)__builtin_popcount(places))
+    if (count > BITS_COUNT(places))
         walk_broken(cluster, walk, (int)key, "a key comes twice under one term");
 }
 

@@ -2,6 +2,7 @@
  *
  * The operator adds regions, changes their copies, removes them and gives them up. Site 0 stays,
  * for libshoal, and so do two copies of each key, for the faults that destroy a store. */
+#include "proto/base/bits.h"
 #include "proto/msgpack/write.h"
 #include "tests/sim/world/cluster.h"
 
@@ -134,8 +135,8 @@ unsigned regions_idle_members(const struct sim_cluster *cluster)
     if (cluster->regions.founded == 0 || epoch->stage != EPOCH_STABLE ||
         epoch_has_queued_changes(epoch))
         return 0;
-    for (unsigned left = cluster->driver.members; left; left &= left - 1) {
-        const struct machine *machine = &cluster->driver.machines[__builtin_ctz(left)];
+    BITS_FOR_EACH (index, cluster->driver.members) {
+        const struct machine *machine = &cluster->driver.machines[index];
 
         if (regions_copies(cluster, epoch->to, machine->site) == 0 &&
             !epoch->goals[layout_find(epoch->to, machine->id)].leaving)

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/regions/reach.h"
 
+#include "proto/base/bits.h"
+
 static unsigned count_of(unsigned machines)
 {
-    return (unsigned)__builtin_popcount(machines);
+    return BITS_COUNT(machines);
 }
 
 /* --- sites ---------------------------------------------------------------------------------- */
@@ -48,7 +50,7 @@ static unsigned copies_since(const struct sites *sites, unsigned site, uint64_t 
 
 unsigned sites_fewest(const struct sites *sites, unsigned site, uint64_t since_us)
 {
-    return (unsigned)__builtin_ctz(copies_since(sites, site, since_us));
+    return BITS_FIRST(copies_since(sites, site, since_us));
 }
 
 /* The same, for the times in which it had any. 0: there were none. */
@@ -56,7 +58,7 @@ static unsigned fewest_but_none(const struct sites *sites, unsigned site, uint64
 {
     const unsigned numbers = copies_since(sites, site, since_us) & ~1U;
 
-    return numbers ? (unsigned)__builtin_ctz(numbers) : 0;
+    return numbers ? BITS_FIRST(numbers) : 0;
 }
 
 bool sites_were_majority(const struct sites *sites, unsigned machines)
@@ -118,7 +120,7 @@ void reach_answered(struct reach *reach, const struct sites *sites, unsigned mac
             at->fallbacks = number_in(counts, "fallbacks");
             at->durable = number_in(counts, "durable");
         }
-        at->most = (uint8_t)(31 - __builtin_clz(copies_since(sites, site, since_us)));
+        at->most = (uint8_t)BITS_LAST(copies_since(sites, site, since_us));
         at->fewest = (uint8_t)fewest_but_none(sites, site, since_us);
         at->lasts = sites_fewest(sites, site, since_us) > 0;
         at->given_up = sites->given_up >> site & 1;

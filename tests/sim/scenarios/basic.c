@@ -2,6 +2,7 @@
  *
  * Scripted runs: what a reader of README.md would try first, without randomness but for the
  * delays. */
+#include "proto/base/bits.h"
 #include "tests/sim/scenarios/scenario.h"
 
 static bool put_here_get_there(struct sim_cluster *cluster)
@@ -73,7 +74,7 @@ static bool hints_come_home(struct sim_cluster *cluster)
     value = put(cluster, stranger(cluster));
     if (value == 0 || !rest(cluster, 3 * SECOND_US))
         return false;
-    if (!expect(cluster, __builtin_popcount(cluster->checker.ledger.values[value].written) == 3,
+    if (!expect(cluster, BITS_COUNT(cluster->checker.ledger.values[value].written) == 3,
                 "a fallback takes the dead owner's copy"))
         return false;
     driver_start(&cluster->driver, gone);
@@ -172,7 +173,7 @@ static bool hop(struct sim_cluster *cluster)
 {
     uint64_t position =
         ring_position(cluster->ring_seed, ledger_bucket(KEY), ledger_key_bytes(KEY));
-    unsigned partition = (unsigned)(position >> (64 - __builtin_ctz(cluster->partitions)));
+    unsigned partition = (unsigned)(position >> (64 - BITS_FIRST(cluster->partitions)));
     unsigned loops = cluster->options.loops;
     unsigned value;
 
@@ -215,7 +216,7 @@ static bool forward_twice(struct sim_cluster *cluster, unsigned entry)
 {
     struct workload_order order = order_of(entry, RPC_PUT);
     const unsigned owners = cluster->checker.owners[KEY];
-    const unsigned other = (unsigned)__builtin_ctz(~(owners | 1U << entry));
+    const unsigned other = BITS_FIRST(~(owners | 1U << entry));
 
     for (unsigned i = 0; i < 3; i++)
         network_block(&cluster->network, entry, owner_at(cluster, i), true);

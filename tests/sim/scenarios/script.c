@@ -7,6 +7,7 @@
 #include "node/control/machine.h"
 #include "node/machine.h"
 #include "node/store/private.h"
+#include "proto/base/bits.h"
 #include "tests/sim/scenarios/scenario.h"
 
 #include <stdio.h>
@@ -563,7 +564,7 @@ bool script_run(struct sim_cluster *cluster, const char *script)
 {
     const unsigned owners =
         cluster->options.registers ? register_owners(cluster, 0) : cluster->checker.owners[KEY];
-    unsigned cast[DRIVER_NODES], owner = 0, other = (unsigned)__builtin_popcount(owners);
+    unsigned cast[DRIVER_NODES], owner = 0, other = BITS_COUNT(owners);
 
     /* Steps wait for controls. Their loops must follow before the next request arrives. */
     cluster->driver.config.mail_us_max = MIN(cluster->driver.config.mail_us_max, 50U);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The requests for typed keys: what each one may remove, and what its answer must show. */
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "proto/model/context_token.h"
 #include "tests/sim/world/cluster.h"
@@ -193,7 +194,7 @@ static bool is_excused(const struct sim_cluster *cluster, const struct types_op 
 
     return excused(EXCUSE_TYPED_SILENT_LOSS, write->unsynced != 0) ||
            excused(EXCUSE_OLD_DATA, losers >> read->node & 1) ||
-           excused(EXCUSE_TYPED_COPIES_LOST, (unsigned)__builtin_popcount(losers) >= copies);
+           excused(EXCUSE_TYPED_COPIES_LOST, BITS_COUNT(losers) >= copies);
 }
 
 static bool must_see(const struct sim_cluster *cluster, const struct types_op *write,

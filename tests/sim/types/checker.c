@@ -2,6 +2,7 @@
  *
  * The typed keys, what faults may have taken from them, and the report of a broken promise. */
 #include "node/machine.h"
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "tests/sim/world/cluster.h"
 
@@ -94,8 +95,8 @@ void types_checker_stepped(struct sim_cluster *cluster)
 
     checker->behind_ms = cluster->checker.time_behind_ms;
     checker->ahead_ms = cluster->checker.time_ahead_ms;
-    for (unsigned left = cluster->checker.outsiders; left; left &= left - 1)
-        checker->wiped_us[__builtin_ctz(left)] = cluster->heap.now_us;
+    BITS_FOR_EACH (machine, cluster->checker.outsiders)
+        checker->wiped_us[machine] = cluster->heap.now_us;
 }
 
 void types_checker_note_owner(struct sim_cluster *cluster, const struct driver_part *loop)
@@ -130,9 +131,9 @@ bool types_retry_met_move(const struct sim_cluster *cluster, unsigned key,
     const int32_t w = op->options.w == RPC_QUORUM_ONE ? 1 : op->options.w;
     int32_t owners = 0, new_owners = 0;
 
-    for (unsigned left = types_owners(cluster, key) & region; left; left &= left - 1) {
+    BITS_FOR_EACH (machine, types_owners(cluster, key) & region) {
         owners++;
-        new_owners += held->owner_since_ms[__builtin_ctz(left)] >= sent_ms;
+        new_owners += held->owner_since_ms[machine] >= sent_ms;
     }
     if (op->attempts < 2 || op->add_count == 0 || !held->was_busy || new_owners == 0)
         return false;

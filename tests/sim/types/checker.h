@@ -20,6 +20,7 @@
  * loss, it can take too much. From then on the key is *excused*, and only its end is checked. */
 #pragma once
 
+#include "proto/base/bits.h"
 #include "proto/base/map.h"
 #include "proto/model/counter.h"
 #include "proto/model/typed.h"
@@ -85,7 +86,7 @@ static inline unsigned adds_next(const struct add_set *set, unsigned add)
 {
     for (; add < TYPES_ADDS; add = (add | 63) + 1)
         if (set->words[add / 64] >> add % 64)
-            return add + (unsigned)__builtin_ctzll(set->words[add / 64] >> add % 64);
+            return add + BITS_FIRST(set->words[add / 64] >> add % 64);
     return TYPES_ADDS;
 }
 

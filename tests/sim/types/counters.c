@@ -3,6 +3,7 @@
  * Turns counters into sets of increments. A *part* is one state of a share, or a base. A share's
  * new state adds increments that were on their way. A new base must equal what some earlier record
  * had of its epochs. */
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "proto/model/solo.h"
 #include "tests/sim/world/cluster.h"
@@ -62,8 +63,8 @@ static bool gain(struct reading *reading, struct part *part, const struct share 
     struct types_key *held = reading->held;
     const uint64_t bits = (share->total - part->total) & ((UINT64_C(1) << TYPES_AMOUNT_BITS) - 1);
 
-    for (uint64_t left = bits; left; left &= left - 1) {
-        const unsigned number = held->pending[__builtin_ctzll(left)];
+    BITS_FOR_EACH (slot, bits) {
+        const unsigned number = held->pending[slot];
         const struct types_add *add = &held->adds[number - (number > 0)];
 
         if (number == 0 || add->item != reading->item ||
@@ -74,10 +75,10 @@ static bool gain(struct reading *reading, struct part *part, const struct share 
     }
     if (part->count != share->count || part->total != share->total)
         return false;
-    for (uint64_t left = bits; left; left &= left - 1) {
-        const unsigned add = held->pending[__builtin_ctzll(left)] - 1;
+    BITS_FOR_EACH (slot, bits) {
+        const unsigned add = held->pending[slot] - 1;
 
-        held->pending[__builtin_ctzll(left)] = 0;
+        held->pending[slot] = 0;
         held->adds[add].epoch = share->epoch;
         held->adds[add].actor = share->actor;
         held->adds[add].expires_ms = reading->expires_ms;
@@ -85,7 +86,7 @@ static bool gain(struct reading *reading, struct part *part, const struct share 
         types_note_applied(reading->cluster, reading->key, add, NULL);
         reading->gained++;
     }
-    reading->cluster->types_checker.joined += (unsigned)__builtin_popcountll(bits) - 1;
+    reading->cluster->types_checker.joined += BITS_COUNT(bits) - 1;
     return true;
 }
 

@@ -4,6 +4,7 @@
  * must show that. Then its counter must shrink, a busy map must shed its removed counters, and a
  * delete must erase each key. */
 #include "node/machine.h"
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "tests/sim/world/cluster.h"
 
@@ -60,8 +61,8 @@ static bool read_all(struct sim_cluster *cluster, unsigned key, unsigned node)
 struct remains {
     struct add_set live, replaced; /* the second by live ones */
     struct types_shown shown;
-    unsigned __int128 ranks[TYPES_ITEMS]; /* of the shown values: the expiry, then the stamp */
-    uint32_t open;                        /* items that may show something else, by bit */
+    uint128 ranks[TYPES_ITEMS]; /* of the shown values: the expiry, then the stamp */
+    uint32_t open;              /* items that may show something else, by bit */
 };
 
 static void note_item(const struct sim_cluster *cluster, unsigned item, uint64_t expires_ms,
@@ -85,9 +86,9 @@ static void find_remains(struct sim_cluster *cluster, unsigned key, const struct
         const struct version *version = &object->versions[i];
         const struct types_mint *mint = types_mint_of(held, version->dot);
         const unsigned item = mint ? held->adds[mint->add].item : 0;
-        const unsigned __int128 rank =
-            (unsigned __int128)(version->expires_ms ? version->expires_ms : UINT64_MAX) << 64 |
-            version->stamp;
+        const uint128 rank = (uint128)(version->expires_ms ? version->expires_ms : UINT64_MAX)
+                                 << 64 |
+                             version->stamp;
 
         if (!mint || (version->expires_ms > 0 && version->expires_ms <= wall_ms))
             continue;
@@ -126,7 +127,7 @@ bool types_is_promised(const struct sim_cluster *cluster, const struct types_op 
         return op->state == OP_DONE &&
                reach_outlives(&op->reach, sites, op->begin_us, types_losers(cluster, op), false);
     return op->state == OP_DONE &&
-           (unsigned)__builtin_popcount(types_losers(cluster, op)) <
+           BITS_COUNT(types_losers(cluster, op)) <
                MIN(op->owners + op->fallbacks, cluster->n_max - cluster->checker.copies_lacking);
 }
 

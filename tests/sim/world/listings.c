@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/base/bits.h"
 #include "tests/sim/world/workload.h"
 
 enum { SMALL_PAGES_MAX = 40, FULL_PAGE_KEYS = 1000 };
@@ -111,7 +112,7 @@ void listings_end(struct workload *workload, struct workload_client *client, boo
     for (unsigned i = 0; i < listing->delete_count; i++)
         end_delete(workload, client, listing->deletes[i], complete && !has_regions ? &read : NULL);
     /* A listing speaks only for one region. */
-    if (!complete || client->request.method != RPC_LIST || __builtin_popcount(listing->sites) > 1)
+    if (!complete || client->request.method != RPC_LIST || BITS_COUNT(listing->sites) > 1)
         return;
     if (has_regions) {
         read.reach = reach_asked(&client->request.options, true);

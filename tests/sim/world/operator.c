@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/control/machine.h"
+#include "proto/base/bits.h"
 #include "proto/client/lib/reply.h"
 #include "proto/msgpack/write.h"
 #include "tests/sim/world/cluster.h"
@@ -265,7 +266,7 @@ static bool may_lose(const struct sim_cluster *cluster)
         return false;
     return cluster->faults.enabled & FAULT_GIVE_UP &&
            cluster->membership.listed == cluster->driver.members &&
-           __builtin_popcount(cluster->driver.members) > 2;
+           BITS_COUNT(cluster->driver.members) > 2;
 }
 
 static void draw_command(struct sim_cluster *cluster)

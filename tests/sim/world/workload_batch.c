@@ -3,6 +3,7 @@
  * Puts a client's request among other keys of a batch, so that the checkers judge its result
  * like any other. A plain get has further gets around it, and others have elements that the node
  * refuses. Batches with several writes come from the clients that share libshoal. */
+#include "proto/base/bits.h"
 #include "proto/wire/rpc_batch.h"
 #include "proto/wire/rpc_options.h"
 #include "tests/sim/world/workload.h"
@@ -17,7 +18,7 @@ static void pack_own_key(const struct rpc_request *request, uint64_t options, st
     pack_bin(keys, request->key);
     if (has_value)
         pack_bin(keys, request->value);
-    pack_map(keys, (uint32_t)__builtin_popcountll(options));
+    pack_map(keys, BITS_COUNT(options));
     rpc_options_encode(&request->options, options, keys);
 }
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "gossip/member.h"
+#include "proto/base/bits.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -101,7 +102,7 @@ static void test_choice_is_distinct_and_within_its_states(void **state)
         assert_int_equal(members_choose(&f.members, &choice, &f.prng, chosen, 3), 3);
         for (unsigned i = 0; i < 3; i++)
             seen |= 1U << chosen[i]->is.id;
-        assert_int_equal(__builtin_popcount(seen), 3);
+        assert_int_equal(BITS_COUNT(seen), 3);
         assert_int_equal(seen & ~0x3cU, 0);
     }
     assert_int_equal(members_choose(&f.members, &choice, &f.prng, chosen, 8), 4);

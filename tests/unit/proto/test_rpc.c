@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/base/bits.h"
 #include "proto/model/context_token.h"
 #include "proto/wire/rpc.h"
 
@@ -168,7 +169,7 @@ static void test_reads_every_option(void **state)
     assert_int_equal(options->timeout_ms, 60000);
     assert_memory_equal(options->request_id.bytes, "0123456789abcdef", 16);
     assert_int_equal(options->ttl_ms, 86400000);
-    assert_int_equal(__builtin_popcountll(options->set), 14);
+    assert_int_equal(BITS_COUNT(options->set), 14);
 
     to = begin(draft, "get", 1);
     pack_map(to, 3);

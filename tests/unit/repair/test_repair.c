@@ -2,6 +2,7 @@
  *
  * Three repair machines over arrays in place of stores. A value is a number; the greater one wins.
  */
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "proto/base/prng.h"
 #include "repair/repair.h"
@@ -301,13 +302,13 @@ static void test_every_bit_of_an_item_changes_about_half_of_its_hash(void **stat
     assert_int_equal(merkle_hash(7, bytes_of_string("stored in checkpoints")),
                      UINT64_C(0xeacde7ae270d14));
     for (unsigned bit = 0; bit < 8 * sizeof(object); bit++) {
-        assert_in_range(__builtin_popcountll(hash ^ merkle_hash(UINT64_C(1) << bit % 64,
-                                                                bytes_of(object, sizeof(object)))),
+        assert_in_range(BITS_COUNT(hash ^ merkle_hash(UINT64_C(1) << bit % 64,
+                                                      bytes_of(object, sizeof(object)))),
                         16, 48);
         assert_int_not_equal(hash, merkle_hash(0, bytes_of(object, bit / 8)));
         object[bit / 8] ^= (uint8_t)(1U << bit % 8);
-        assert_in_range(
-            __builtin_popcountll(hash ^ merkle_hash(0, bytes_of(object, sizeof(object)))), 16, 48);
+        assert_in_range(BITS_COUNT(hash ^ merkle_hash(0, bytes_of(object, sizeof(object)))), 16,
+                        48);
         object[bit / 8] = 0;
     }
 }

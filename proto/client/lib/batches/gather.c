@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/batches/gather.h"
 
+#include "proto/base/bits.h"
 #include "proto/client/lib/answers/wanted.h"
 #include "proto/client/lib/health.h"
 #include "proto/client/lib/repeats.h"
@@ -117,7 +118,7 @@ static void add_key(struct link *link, const struct rpc_request *request)
     pack_bin(out, request->key);
     if (has_value)
         pack_bin(out, request->value);
-    pack_map(out, (uint32_t)__builtin_popcountll(options));
+    pack_map(out, BITS_COUNT(options));
     rpc_options_encode(&request->options, options, out);
     buffer_append(out, tail, batch->tail_size);
     batch->end = out->size;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/backup/files/manifest.h"
 
+#include "proto/base/bits.h"
 #include "proto/model/register.h"
 
 void backup_name_set(struct backup_name *name, struct bytes bytes)
@@ -225,8 +226,7 @@ static void read_groups(struct reader *reader, struct backup_info *info)
     info->partitions = reader_u32(reader);
     groups_read(reader, &groups);
     backup_set_groups(info, &groups);
-    reader->failed |=
-        __builtin_popcount(info->partitions) != 1 || groups.count != info->grouped_count;
+    reader->failed |= BITS_COUNT(info->partitions) != 1 || groups.count != info->grouped_count;
 }
 
 static void read_indexes(struct reader *reader, struct backup_info *info)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/backup/import/items.h"
 
+#include "proto/base/bits.h"
 #include "proto/model/typed.h"
 
 #include <stdlib.h>
@@ -60,7 +61,7 @@ bool import_items_arrange(struct export_key *key, uint64_t now_ms)
         if (end_of(&key->items[i].item) > now_ms)
             types |= 1U << export_item_type(&key->items[i].item);
     }
-    key->type = types ? (enum shoal_type)__builtin_ctz(types) : SHOAL_TYPE_PLAIN;
+    key->type = types ? (enum shoal_type)BITS_FIRST(types) : SHOAL_TYPE_PLAIN;
     for (unsigned i = 0; i < key->item_count; i++) {
         if (end_of(&key->items[i].item) > now_ms &&
             export_item_type(&key->items[i].item) == key->type)

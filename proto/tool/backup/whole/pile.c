@@ -6,6 +6,7 @@
  *     record   position u64 | size u32 | bytes */
 #include "proto/tool/backup/whole/pile.h"
 
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 
 enum { HEAD_SIZE = 12, IN_MEMORY_MAX = 32 << 10, DEAL_BITS = 4, DEAL_PILES = 1 << DEAL_BITS };
@@ -114,8 +115,7 @@ bool pile_visit(struct backup_dir *dir, struct pile *pile, const struct pile_vis
         pile->lowest == pile->highest)
         return take_all(dir, pile, visitor) && visitor->end_run(visitor->context);
     dealing.piles = piles = mem_alloc(DEAL_PILES * sizeof(*piles));
-    dealing.shift =
-        (unsigned)MAX(64 - DEAL_BITS - __builtin_clzll(pile->lowest ^ pile->highest), 0);
+    dealing.shift = MAX(BITS_LAST(pile->lowest ^ pile->highest) + 1, DEAL_BITS) - DEAL_BITS;
     good = take_all(dir, pile, &(struct pile_visitor){.take = deal, .context = &dealing});
     for (unsigned i = 0; i < DEAL_PILES; i++) {
         good = good && pile_visit(dir, &piles[i], visitor);

@@ -3,6 +3,7 @@
  * Shared by the tests of epochs between controls. Machine A is called n0, B n1, and so on. */
 #pragma once
 
+#include "proto/base/bits.h"
 #include "tests/unit/node/control/control_fixture.h"
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -49,7 +50,7 @@ static inline void assert_refused(struct control_rig *rig, enum rpc_method metho
 /* Exactly these machines are members. They serve in one stable epoch, and nothing is pending. */
 static inline bool is_settled(const struct control_rig *rig, uint64_t machines)
 {
-    const struct epoch *epoch = rig->machines[__builtin_ctzll(machines)].epoch;
+    const struct epoch *epoch = rig->machines[BITS_FIRST(machines)].epoch;
 
     for (unsigned i = 0; i < SHELF; i++) {
         const struct control_rig_machine *machine = &rig->machines[i];
@@ -60,7 +61,7 @@ static inline bool is_settled(const struct control_rig *rig, uint64_t machines)
             return false;
     }
     return epoch->stage == EPOCH_STABLE && !epoch_has_queued_changes(epoch) &&
-           epoch->from->member_count == (unsigned)__builtin_popcountll(machines);
+           epoch->from->member_count == BITS_COUNT(machines);
 }
 
 static inline uint64_t number_at(const struct control_rig *rig, unsigned index)

@@ -2,6 +2,7 @@
  *
  * When the replies of the loops make up a quorum. */
 #include "node/cutting/roll.h"
+#include "proto/base/bits.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -118,10 +119,10 @@ static unsigned largest_without_quorum(const struct layout *layout)
             const unsigned own = set >> region->owner_first & ((1U << region->owner_count) - 1);
 
             regions += region->owner_count > 0;
-            carried += 2 * (unsigned)__builtin_popcount(own) > region->owner_count;
+            carried += 2 * BITS_COUNT(own) > region->owner_count;
         }
         if (2 * carried <= regions)
-            largest = MAX(largest, (unsigned)__builtin_popcount(set));
+            largest = MAX(largest, BITS_COUNT(set));
     }
     return largest;
 }

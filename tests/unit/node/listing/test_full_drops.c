@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Drops and listings of registers while some of their owners have full disks. */
+#include "proto/base/bits.h"
 #include "proto/msgpack/tree.h"
 #include "tests/unit/node/machine_fixture.h"
 
@@ -29,8 +30,8 @@ static void fill_disks(struct fixture *f, unsigned machines, uint64_t free_bytes
     struct event full = {
         .kind = EVENT_DISK_SPACE, .free_bytes = free_bytes, .total_bytes = DISK_BYTES};
 
-    for (; machines; machines &= machines - 1)
-        node_rig_feed(&f->rig, (unsigned)__builtin_ctz(machines), &full);
+    BITS_FOR_EACH (machine, machines)
+        node_rig_feed(&f->rig, machine, &full);
     node_rig_run(&f->rig, 3000);
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/config/config.h"
 #include "node/io/config/value.h"
+#include "proto/base/bits.h"
 #include "proto/base/memory.h"
 
 #include <setjmp.h>
@@ -582,10 +583,10 @@ static void test_a_set_tells_all_settings_and_the_buckets_apart(void **state)
     (void)state;
     for (; setting_at(count); count++)
         set |= setting_bit(setting_at(count)->key);
-    assert_int_equal(settings_count(set), count + 1);
-    for (unsigned i = 0; i < count; i++, set &= set - 1)
-        assert_string_equal(settings_first_name(set), setting_at(i)->key);
-    assert_string_equal(settings_first_name(set), "bucket");
+    assert_int_equal(BITS_COUNT(set), count + 1);
+    for (unsigned i = 0; i < count; i++)
+        assert_string_equal(settings_name_at(i), setting_at(i)->key);
+    assert_string_equal(settings_name_at(BITS_LAST(set)), "bucket");
 }
 
 int main(void)
