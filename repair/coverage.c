@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "repair/coverage.h"
 
-#include "proto/base/bits.h"
 #include "proto/base/memory.h"
+#include "proto/base/partition.h"
 
 static uint64_t *row_of(const struct coverage *coverage, unsigned partition)
 {
@@ -171,7 +171,7 @@ void coverage_end(struct coverage *coverage, struct merkle_owner other, struct m
     const unsigned last = layout_partition(coverage->layout, merkle_last(range));
     const bool far = coverage->far[other.member];
 
-    assert(range.bits <= BITS_FIRST(coverage->layout->parameters.partitions) && begun_ms > 0);
+    assert(range.bits <= partition_bits(coverage->layout->parameters.partitions) && begun_ms > 0);
     for (unsigned p = layout_partition(coverage->layout, range.first); p <= last; p++) {
         struct coverage_partition *partition = &coverage->partitions[p];
         const int owner_index = merkle_owner_index(coverage->layout, other, p);

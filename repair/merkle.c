@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "repair/merkle.h"
 
-#include "proto/base/bits.h"
 #include "proto/base/memory.h"
+#include "proto/base/partition.h"
 
 void merkle_unite(const struct layout *from, const struct layout *to, struct layout *ret_both)
 {
@@ -63,7 +63,7 @@ bool merkle_shared(const struct merkle_view *view, unsigned partition)
 static struct merkle_range clip(const struct layout *layout, struct merkle_range range,
                                 unsigned partition)
 {
-    const unsigned bits = BITS_FIRST(layout->parameters.partitions);
+    const unsigned bits = partition_bits(layout->parameters.partitions);
 
     return range.bits >= bits ? range : merkle_partition(layout, partition);
 }

@@ -19,6 +19,7 @@
 #pragma once
 
 #include "proto/base/bits.h"
+#include "proto/base/partition.h"
 #include "ring/layout.h"
 
 enum { MERKLE_LEVEL_BITS = 4, MERKLE_FANOUT = 1 << MERKLE_LEVEL_BITS, MERKLE_STORED_BITS = 12 };
@@ -83,7 +84,7 @@ static inline struct merkle_range merkle_part(struct merkle_range range, unsigne
 
 static inline struct merkle_range merkle_partition(const struct layout *layout, unsigned partition)
 {
-    return merkle_part((struct merkle_range){0}, BITS_FIRST(layout->parameters.partitions),
+    return merkle_part((struct merkle_range){0}, partition_bits(layout->parameters.partitions),
                        partition);
 }
 

@@ -2,14 +2,10 @@
 #include "repair/offer.h"
 
 #include "proto/base/bits.h"
+#include "proto/base/partition.h"
 #include "repair/exchange.h"
 
 enum { PART_BITS = 6 };
-
-static unsigned partition_bits(const struct merkle_view *view)
-{
-    return BITS_FIRST(view->layout->parameters.partitions);
-}
 
 static void reset_items(struct offer *offer)
 {
@@ -23,8 +19,8 @@ uint64_t offer_begin(struct offer *offer, const struct merkle_view *view, uint64
                      unsigned max)
 {
     const struct merkle_source *source = &view->source;
-    struct merkle_range range = {first,
-                                 MAX(partition_bits(view), first ? 64U - BITS_FIRST(first) : 0)};
+    struct merkle_range range = {first, MAX(partition_bits(view->layout->parameters.partitions),
+                                            first ? 64U - BITS_FIRST(first) : 0)};
 
     assert(max > 0 && max <= OFFER_ITEMS_MAX);
     while (range.bits < 64 && source->sum(source->context, range).count > max)
@@ -102,7 +98,7 @@ bool offer_answer(const struct merkle_view *view, struct bytes question, struct 
     struct reader reader = {.rest = question};
     const unsigned bits = reader_u8(&reader);
 
-    if (bits < partition_bits(view) + PART_BITS || bits > 64)
+    if (bits < partition_bits(view->layout->parameters.partitions) + PART_BITS || bits > 64)
         return false;
     while (reader.rest.size > 0) {
         const struct merkle_range part = {reader_u64(&reader), bits};

@@ -3,6 +3,7 @@
 
 #include "proto/base/bits.h"
 #include "proto/base/memory.h"
+#include "proto/base/partition.h"
 #include "ring/placement/tables.h"
 
 #include <stdio.h>
@@ -427,9 +428,7 @@ bool layout_owns(const struct layout *layout, unsigned partition, unsigned membe
 
 unsigned layout_partition(const struct layout *layout, uint64_t position)
 {
-    unsigned bits = BITS_FIRST(layout->parameters.partitions);
-
-    return (unsigned)(position >> (64 - bits));
+    return partition_of(position, layout->parameters.partitions);
 }
 
 void layout_preflist(const struct layout *layout, unsigned region, unsigned partition,

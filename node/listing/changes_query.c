@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/listing/changes.h"
+#include "proto/base/partition.h"
 
 enum {
     QUERY_PREFIXES = 1 << 0,
@@ -59,7 +60,7 @@ bool changes_query_is_valid(const struct changes_query *query, unsigned partitio
         const struct changes_range range = changes_range_at(query->ranges, i);
 
         if (range.first > range.last || (i > 0 && range.first <= before.last) ||
-            range.last > (range.first | UINT64_MAX / partitions))
+            range.last > partition_last(range.first, partitions))
             return false;
         before = range;
     }

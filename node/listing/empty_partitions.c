@@ -7,6 +7,7 @@
 #include "node/listing/page.h"
 #include "node/listing/scan_query.h"
 #include "proto/base/memory.h"
+#include "proto/base/partition.h"
 
 enum { PROBES_MAX = 16 }; /* the most probes for one page */
 
@@ -64,10 +65,9 @@ bool probe_found_empty(const struct listing *listing, const struct page *page, u
 void probe_skip(const struct listing *listing, struct page *page)
 {
     const struct layout *layout = listing->cluster->layout;
-    const uint64_t within = UINT64_MAX / layout->parameters.partitions;
 
     while (!page->ended && probe_found_empty(listing, page, page->query.first)) {
-        page->last = page->query.first | within;
+        page->last = partition_last(page->query.first, layout->parameters.partitions);
         page->ended = page->last == UINT64_MAX;
         page->query.first = page->last + !page->ended;
     }

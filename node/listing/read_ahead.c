@@ -13,6 +13,7 @@
  * has seen. */
 #include "node/listing/page.h"
 #include "proto/base/memory.h"
+#include "proto/base/partition.h"
 
 enum {
     WIDTH_FIRST = 4, /* the number of slices in a page's first batch */
@@ -49,10 +50,10 @@ struct read_ahead {
  * there is none. */
 static uint64_t next_start(const struct listing *listing, const struct page *page, uint64_t last)
 {
-    uint64_t first = partition_last(listing, last) + 1;
+    uint64_t first = partition_last(last, listing->env->config.partitions) + 1;
 
     while (first != 0 && probe_found_empty(listing, page, first))
-        first = partition_last(listing, first) + 1;
+        first = partition_last(first, listing->env->config.partitions) + 1;
     return first;
 }
 
@@ -96,7 +97,8 @@ static void end_batch(struct listing *listing, struct read_ahead *ahead)
 
 void read_ahead_note(const struct listing *listing, struct page *page, struct bytes slice)
 {
-    const bool uncut = slice_last(slice) == partition_last(listing, slice_last(slice));
+    const bool uncut =
+        slice_last(slice) == partition_last(slice_last(slice), listing->env->config.partitions);
     struct read_ahead *ahead = page->ahead;
 
     if (!ahead) {
@@ -167,8 +169,9 @@ bool read_ahead_store(const struct listing *listing, struct page *page, unsigned
         buffer_append(&early->slice, reply->payload.data, reply->payload.size);
         ahead->held += early->slice.size;
     }
-    ahead->misses += early->slice.size == 0 ||
-                     slice_last(reply->payload) < partition_last(listing, early->first);
+    ahead->misses +=
+        early->slice.size == 0 ||
+        slice_last(reply->payload) < partition_last(early->first, listing->env->config.partitions);
     if (!ahead->awaited || target - 1 != ahead->next)
         return false;
     ahead->awaited = false;
@@ -202,7 +205,7 @@ static void join_arrived(const struct listing *listing, struct page *page, struc
         read_ahead_note(listing, page, slice);
         page->records_left -= MIN(page->records_left, ahead->records_max);
         discard_next(ahead);
-        if (last < partition_last(listing, first))
+        if (last < partition_last(first, listing->env->config.partitions))
             return;
         first = next_start(listing, page, last);
     }

@@ -2,7 +2,7 @@
 #include "node/store/damage.h"
 
 #include "node/store/private.h"
-#include "proto/base/bits.h"
+#include "proto/base/partition.h"
 
 /* A damage marker has this value in its field `mint`. No real actor has it, because a run is 64
  * random bits and so is not 0. */
@@ -39,14 +39,13 @@ static struct store_key without_name(const struct store_key *key)
 
 struct entry *store_nameless_marker(const struct store *store, const struct store_key *key)
 {
-    const unsigned shift = 64 - BITS_FIRST(store->options.partitions);
     struct store_key marker = without_name(key);
     struct entry *entry;
 
     if (key->space != STORE_OWN || key->nameless)
         return NULL;
     entry = store_state_find(store, &marker);
-    marker.position = shift < 64 ? key->position >> shift << shift : 0;
+    marker.position = key->position & ~partition_mask(store->options.partitions);
     return entry ? entry : store_state_find(store, &marker);
 }
 

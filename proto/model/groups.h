@@ -7,6 +7,7 @@
 #pragma once
 
 #include "proto/base/hash.h"
+#include "proto/base/partition.h"
 #include "proto/model/object.h"
 
 enum {
@@ -57,7 +58,7 @@ struct bytes group_of(const struct groups *groups, struct bytes bucket, struct b
  * partition, and the lowest. The bits between them spread the group evenly over its partition. */
 static inline uint64_t group_shared_bits(unsigned partitions)
 {
-    return ~(UINT64_MAX / partitions) | (GROUP_CLASSES - 1);
+    return ~partition_mask(partitions) | (GROUP_CLASSES - 1);
 }
 
 /* The position of any key on the ring. Outside a group, it is the key's ring_position. */

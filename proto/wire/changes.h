@@ -5,6 +5,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
+#include "proto/base/partition.h"
 
 enum {
     CHANGES_BUCKETS_MAX = 64,
@@ -40,7 +41,7 @@ static inline struct changes_range changes_range_at(struct bytes ranges, size_t 
  * number of ranges. */
 static inline size_t changes_next_partition(struct bytes ranges, size_t index, unsigned partitions)
 {
-    const uint64_t last = changes_range_at(ranges, index).first | UINT64_MAX / partitions;
+    const uint64_t last = partition_last(changes_range_at(ranges, index).first, partitions);
 
     while (index < ranges.size / CHANGES_RANGE_SIZE &&
            changes_range_at(ranges, index).first <= last)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
-#include "proto/base/bits.h"
+#include "proto/base/partition.h"
 
 enum {
     GIVE_UP_MS = 10000, /* all members remove their damage markers within this time */
@@ -138,7 +138,7 @@ void markers_check_partitions(struct replica *replica)
     for (unsigned p = 0; replica->damage.lost_unknown_keys && p < partitions; p++) {
         if (layout_owns(layout, p, (unsigned)replica->cluster->self_member) &&
             others_lost_data(replica, p))
-            markers_put_nameless(replica, (uint64_t)p << (64 - BITS_FIRST(partitions)));
+            markers_put_nameless(replica, partition_start(p, partitions));
     }
 }
 

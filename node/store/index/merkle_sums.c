@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/private.h"
-#include "proto/base/bits.h"
 #include "proto/base/memory.h"
+#include "proto/base/partition.h"
 
 void store_merkle_reset(struct store_merkle *tree, unsigned partitions)
 {
     assert(partitions > 0);
     mem_free(tree->leaves);
-    tree->bits = MAX(BITS_FIRST(partitions), MERKLE_STORED_BITS);
+    tree->bits = MAX(partition_bits(partitions), MERKLE_STORED_BITS);
     tree->leaves = mem_alloc(sizeof(*tree->leaves) << tree->bits);
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/private.h"
-#include "proto/base/bits.h"
 #include "proto/base/memory.h"
+#include "proto/base/partition.h"
 
 #include <stdlib.h>
 
@@ -19,14 +19,10 @@ void store_skip_sequences(struct store *store, uint64_t next)
     store->writer.next_sequence = MAX(store->writer.next_sequence, next);
 }
 
-static unsigned partition_bits(const struct store *store)
-{
-    return BITS_FIRST(store->options.partitions);
-}
-
 static struct merkle_range partition_range(const struct store *store, unsigned partition)
 {
-    return merkle_part((struct merkle_range){0}, partition_bits(store), partition);
+    return merkle_part((struct merkle_range){0}, partition_bits(store->options.partitions),
+                       partition);
 }
 
 struct merkle_sum store_partition_sum(const struct store *store, unsigned partition)
@@ -36,7 +32,7 @@ struct merkle_sum store_partition_sum(const struct store *store, unsigned partit
 
 void store_newest_note(struct store *store, const struct entry *entry)
 {
-    const unsigned shift = 64 - partition_bits(store);
+    const unsigned shift = 64 - partition_bits(store->options.partitions);
     struct store_newest *newest = &store->newest[entry->position >> shift];
     const uint64_t range = entry->position >> (shift - newest->bits) & ((1U << newest->bits) - 1);
     uint64_t sequence;
@@ -158,9 +154,9 @@ void store_find_changes(struct store *store, struct change_search *search, unsig
     for (uint64_t i = 0; i >> newest->bits == 0; i++) {
         if (newest->ends[i] <= since)
             continue;
-        const struct merkle_range range =
-            merkle_part((struct merkle_range){0}, partition_bits(store) + newest->bits,
-                        (uint64_t)partition << newest->bits | i);
+        const struct merkle_range range = merkle_part(
+            (struct merkle_range){0}, partition_bits(store->options.partitions) + newest->bits,
+            (uint64_t)partition << newest->bits | i);
         struct index_cursor cursor = store_index_from(&store->index, range.first);
 
         for (const struct entry *entry;

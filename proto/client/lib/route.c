@@ -3,6 +3,7 @@
 
 #include "proto/base/bits.h"
 #include "proto/base/memory.h"
+#include "proto/base/partition.h"
 #include "proto/model/register.h"
 #include "proto/msgpack/tree.h"
 
@@ -178,15 +179,12 @@ int route_decode_for(struct route *route, struct bytes result, const char *zone)
 
 const uint16_t *route_owners(const struct route *route, struct bytes bucket, struct bytes key)
 {
-    uint64_t partition = 0;
+    size_t partition;
 
     assert(route->partitions > 0);
-    /* With a single partition, the shift would be by 64 bits, which is undefined. */
-    if (route->partitions > 1) {
-        partition =
-            groups_position(&route->groups, route->ring_seed, route->partitions, bucket, key) >>
-            (64 - BITS_FIRST(route->partitions));
-    }
+    partition = partition_of(
+        groups_position(&route->groups, route->ring_seed, route->partitions, bucket, key),
+        route->partitions);
     assert(partition < route->partitions);
     return &route->owners[partition * route->owner_count];
 }

@@ -2,6 +2,7 @@
 #include "proto/tool/backup/diff.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/partition.h"
 
 enum { WIDE = 16, WINDOW_ITEMS = WIDE * CHANGES_RANGES_MAX };
 
@@ -20,11 +21,6 @@ static unsigned width_of(const struct diff *diff)
 static size_t range_count(const struct buffer *ranges)
 {
     return ranges->size / CHANGES_RANGE_SIZE;
-}
-
-static uint64_t partition_last(const struct diff *diff, uint64_t position)
-{
-    return position | UINT64_MAX / diff->partitions;
 }
 
 /* --- the result --- */
@@ -137,7 +133,7 @@ static void make_ranges(struct diff *diff)
 /* Each range lies within one partition, because one set of owners must answer for it. */
 static bool begin_window(struct diff *diff, uint64_t first)
 {
-    diff->last = diff->spans ? part_last(diff->number) : partition_last(diff, first);
+    diff->last = diff->spans ? part_last(diff->number) : partition_last(first, diff->partitions);
     diff->known_count = diff->passed = diff->level = 0;
     for (; diff->ahead && diff->ahead->position <= diff->last;
          diff->ahead = stack_next(&diff->earlier)) {
@@ -148,7 +144,8 @@ static bool begin_window(struct diff *diff, uint64_t first)
         if (!diff->ahead->gone)
             diff->known[diff->known_count++] = *diff->ahead;
     }
-    for (uint64_t last; (last = partition_last(diff, first)) < diff->last; first = last + 1)
+    for (uint64_t last; (last = partition_last(first, diff->partitions)) < diff->last;
+         first = last + 1)
         changes_range_append(&diff->differing, (struct changes_range){first, last});
     changes_range_append(&diff->differing, (struct changes_range){first, diff->last});
     make_ranges(diff);
@@ -230,7 +227,8 @@ bool diff_take_comparison(struct diff *diff, struct bytes differs)
 
         if (!differs.data[i])
             continue;
-        if (differing->size > 0 && partition_last(diff, range.first - 1) >= range.first &&
+        if (differing->size > 0 &&
+            partition_last(range.first - 1, diff->partitions) >= range.first &&
             bytes_load64(differing->data + differing->size - 8) + 1 == range.first)
             bytes_store64(differing->data + differing->size - 8, range.last);
         else

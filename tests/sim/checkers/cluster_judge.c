@@ -4,6 +4,7 @@
 #include "node/machine.h"
 #include "node/store/state_file.h"
 #include "proto/base/bits.h"
+#include "proto/base/partition.h"
 #include "tests/sim/checkers/inspect.h"
 #include "tests/sim/world/cluster.h"
 
@@ -27,7 +28,7 @@ struct store_key cluster_store_key(const struct sim_cluster *cluster, unsigned k
     at.bucket = ledger_bucket(key);
     at.key = ledger_key_bytes(key);
     at.position = sim_position(cluster, at.bucket, at.key);
-    at.partition = (unsigned)(at.position >> (64 - BITS_FIRST(cluster->partitions)));
+    at.partition = partition_of(at.position, cluster->partitions);
     return at;
 }
 
@@ -51,7 +52,7 @@ static struct merkle_sum partition_sum(const struct sim_cluster *cluster, const 
                                        unsigned partition)
 {
     const struct merkle_source source = store_merkle_source(store);
-    const unsigned bits = BITS_FIRST(cluster->partitions);
+    const unsigned bits = partition_bits(cluster->partitions);
 
     return source.sum(source.context, merkle_part((struct merkle_range){0}, bits, partition));
 }
@@ -390,7 +391,7 @@ static void judge_key(struct sim_cluster *cluster, unsigned key, const struct bu
 
 static bool has_marked_partition(const struct sim_cluster *cluster, unsigned node)
 {
-    const unsigned shift = 64 - BITS_FIRST(cluster->partitions);
+    const unsigned shift = 64 - partition_bits(cluster->partitions);
 
     for (unsigned p = 0; driver_is_member(&cluster->driver, node) && p < cluster->partitions; p++) {
         const struct merkle_source source = store_merkle_source(

@@ -118,7 +118,8 @@ static bool read_state(const msgpack_object *entry, struct register_answer *ret_
            history_value_decode(value, &ret_state->value);
 }
 
-static unsigned partition_of(const struct sim_cluster *cluster, const struct followed_register *key)
+static unsigned followed_partition(const struct sim_cluster *cluster,
+                                   const struct followed_register *key)
 {
     return cluster->register_checker.keys[key->number].at.partition;
 }
@@ -133,7 +134,7 @@ void register_follower_take_entry(struct sim_cluster *cluster, struct sim_follow
 
         if (!bytes_equal(ledger_key_bytes(register_names[key->number]),
                          bytes_of(name.ptr, name.size)) ||
-            number_in(entry, "partition") != partition_of(cluster, key))
+            number_in(entry, "partition") != followed_partition(cluster, key))
             continue;
         if (!read_state(entry, &key->state))
             follower_broken(cluster, follower, NULL, "the entry of a register is malformed");
@@ -150,7 +151,7 @@ void register_follower_take_reset(struct sim_cluster *cluster, struct sim_follow
     for (unsigned i = 0; i < follower->register_count; i++) {
         struct followed_register *key = &follower->registers[i];
 
-        if (partition_of(cluster, key) != partition)
+        if (followed_partition(cluster, key) != partition)
             continue;
         key->doubtful = true;
         key->awaits_reset = !saves_cursor;

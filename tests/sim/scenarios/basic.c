@@ -3,6 +3,7 @@
  * Scripted runs: what a reader of README.md would try first, without randomness but for the
  * delays. */
 #include "proto/base/bits.h"
+#include "proto/base/partition.h"
 #include "tests/sim/scenarios/scenario.h"
 
 static bool put_here_get_there(struct sim_cluster *cluster)
@@ -173,7 +174,7 @@ static bool hop(struct sim_cluster *cluster)
 {
     uint64_t position =
         ring_position(cluster->ring_seed, ledger_bucket(KEY), ledger_key_bytes(KEY));
-    unsigned partition = (unsigned)(position >> (64 - BITS_FIRST(cluster->partitions)));
+    unsigned partition = partition_of(position, cluster->partitions);
     unsigned loops = cluster->options.loops;
     unsigned value;
 
