@@ -42,10 +42,10 @@ static void append_change(struct buffer *buffer, const struct change *change)
     buffer_append_u64(buffer, change->value);
     buffer_append_u32(buffer, change->weight);
     buffer_append_u8(buffer, change->forced);
-    buffer_append_text(buffer, change->name);
-    buffer_append_text(buffer, change->zone);
+    buffer_append_sized_text(buffer, change->name);
+    buffer_append_sized_text(buffer, change->zone);
     if (change->region[0])
-        buffer_append_text(buffer, change->region);
+        buffer_append_sized_text(buffer, change->region);
     if (change_names_bucket(change))
         grouped_bucket_encode(&change->bucket, buffer);
     if (change_names_index(change))
@@ -204,10 +204,10 @@ void changes_read(struct reader *reader, struct changes *changes)
         change.value = reader_u64(reader);
         change.weight = reader_u32(reader);
         change.forced = reader_u8(reader);
-        reader_text(reader, change.name, NODE_NAME_SIZE_MAX);
-        reader_text(reader, change.zone, ZONE_SIZE_MAX);
+        reader_sized_text(reader, change.name, NODE_NAME_SIZE_MAX);
+        reader_sized_text(reader, change.zone, ZONE_SIZE_MAX);
         if (kind & HAS_REGION)
-            reader_text(reader, change.region, REGION_NAME_SIZE_MAX);
+            reader_sized_text(reader, change.region, REGION_NAME_SIZE_MAX);
         if (change_names_bucket(&change))
             change.bucket = grouped_bucket_read(reader);
         if (change_names_index(&change))

@@ -353,7 +353,7 @@ void epoch_encode(const struct epoch *epoch, struct buffer *buffer)
         buffer_append_u8(buffer, (uint8_t)((goal->joining ? GOAL_JOINING : 0) |
                                            (goal->leaving ? GOAL_LEAVING : 0) |
                                            (goal->full ? GOAL_FULL : 0)));
-        buffer_append_text(buffer, goal->zone);
+        buffer_append_sized_text(buffer, goal->zone);
     }
     if (format_of(epoch) >= EPOCH_FORMAT_REGIONS)
         buffer_append(buffer, epoch->goal_copies, epoch->to->region_count);
@@ -432,7 +432,7 @@ int epoch_decode(struct bytes bytes, const struct epoch *known, struct epoch **r
         goal->joining = flags & GOAL_JOINING;
         goal->leaving = flags & GOAL_LEAVING;
         goal->full = flags & GOAL_FULL;
-        reader_text(&reader, goal->zone, ZONE_SIZE_MAX);
+        reader_sized_text(&reader, goal->zone, ZONE_SIZE_MAX);
         reader.failed |= goal->weight > 0 && (goal->leaving || epoch->from->members[i].removed);
     }
     want_present_copies(epoch);

@@ -44,9 +44,9 @@ void given_up_encode(const struct given_up *list, struct buffer *buffer)
         buffer_append_u64(buffer, list->at[i].id);
         buffer_append_u64(buffer, list->at[i].at_ms);
         buffer_append_u32(buffer, list->at[i].weight);
-        buffer_append_text(buffer, list->at[i].name);
-        buffer_append_text(buffer, list->at[i].zone);
-        buffer_append_text(buffer, list->at[i].region);
+        buffer_append_sized_text(buffer, list->at[i].name);
+        buffer_append_sized_text(buffer, list->at[i].zone);
+        buffer_append_sized_text(buffer, list->at[i].region);
     }
 }
 
@@ -64,9 +64,9 @@ void given_up_read(struct reader *reader, struct given_up *list)
 
         member.at_ms = reader_u64(reader);
         member.weight = reader_u32(reader);
-        reader_text(reader, member.name, NODE_NAME_SIZE_MAX);
-        reader_text(reader, member.zone, ZONE_SIZE_MAX);
-        reader_text(reader, member.region, REGION_NAME_SIZE_MAX);
+        reader_sized_text(reader, member.name, NODE_NAME_SIZE_MAX);
+        reader_sized_text(reader, member.zone, ZONE_SIZE_MAX);
+        reader_sized_text(reader, member.region, REGION_NAME_SIZE_MAX);
         reader->failed |= member.id == 0 || given_up_find(list, member.id);
         list->at[list->count++] = member;
     }

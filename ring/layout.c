@@ -95,8 +95,8 @@ static void append_member(struct buffer *buffer, const struct layout_member *mem
     buffer_append_u64(buffer, member->store_id);
     buffer_append_u32(buffer, member->weight);
     buffer_append_u8(buffer, member->removed);
-    buffer_append_text(buffer, member->name);
-    buffer_append_text(buffer, member->zone);
+    buffer_append_sized_text(buffer, member->name);
+    buffer_append_sized_text(buffer, member->zone);
 }
 
 static bool is_later(const struct layout *layout)
@@ -115,7 +115,7 @@ static void append_regions(struct buffer *buffer, const struct layout *layout)
 {
     buffer_append_u8(buffer, (uint8_t)layout->region_count);
     for (unsigned i = 0; i < layout->region_count; i++) {
-        buffer_append_text(buffer, layout->regions[i].name);
+        buffer_append_sized_text(buffer, layout->regions[i].name);
         buffer_append_u8(buffer, (uint8_t)layout->regions[i].copies);
     }
 }
@@ -293,8 +293,8 @@ static void read_member(struct reader *reader, struct layout_member *ret_member)
     ret_member->weight = reader_u32(reader);
     removed = reader_u8(reader);
     ret_member->removed = removed != 0;
-    reader_text(reader, ret_member->name, NODE_NAME_SIZE_MAX);
-    reader_text(reader, ret_member->zone, ZONE_SIZE_MAX);
+    reader_sized_text(reader, ret_member->name, NODE_NAME_SIZE_MAX);
+    reader_sized_text(reader, ret_member->zone, ZONE_SIZE_MAX);
     reader->failed |= removed > 1;
 }
 
@@ -315,7 +315,7 @@ static void read_regions(struct reader *reader, unsigned format, struct layout *
 
         reader->failed |= count > REGIONS_MAX;
         for (regions.count = 0; regions.count < count && !reader->failed; regions.count++) {
-            reader_text(reader, regions.at[regions.count].name, REGION_NAME_SIZE_MAX);
+            reader_sized_text(reader, regions.at[regions.count].name, REGION_NAME_SIZE_MAX);
             regions.at[regions.count].copies = reader_u8(reader);
         }
     }

@@ -188,7 +188,7 @@ void changes_page_begin(struct listing *listing, struct page *page,
     }
     query.prefixes = query.limited && names.size == 0;
     for (unsigned i = 0; query.prefixes && i < token->prefix_count; i++)
-        buffer_append_text(&names, token->prefixes[i]);
+        buffer_append_sized_text(&names, token->prefixes[i]);
     page->changes = mem_alloc(sizeof(*page->changes) + names.size + query.ranges.size +
                               query.sums.size + query.key_prefix.size);
     at = page->changes->question;

@@ -47,7 +47,7 @@ void buffer_fini(struct buffer *buffer)
     *buffer = (struct buffer){0};
 }
 
-void buffer_append_text(struct buffer *buffer, const char *text)
+void buffer_append_sized_text(struct buffer *buffer, const char *text)
 {
     size_t size = strlen(text);
 
@@ -56,7 +56,7 @@ void buffer_append_text(struct buffer *buffer, const char *text)
     buffer_append(buffer, text, size);
 }
 
-void reader_text(struct reader *reader, char *ret_text, size_t size_max)
+void reader_sized_text(struct reader *reader, char *ret_text, size_t size_max)
 {
     struct bytes text = reader_bytes(reader, reader_u8(reader));
 

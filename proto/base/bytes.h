@@ -154,7 +154,7 @@ static inline void buffer_append_u64(struct buffer *buffer, uint64_t value)
 }
 
 /* A string of at most 255 bytes: its size in one byte, then the bytes without the terminator. */
-void buffer_append_text(struct buffer *buffer, const char *text);
+void buffer_append_sized_text(struct buffer *buffer, const char *text);
 
 /* A reader over bytes that are not trusted. Past the end every read gives 0 and `failed` stays
  * set: check it once, after the last read. */
@@ -213,10 +213,10 @@ static inline uint64_t reader_u64(struct reader *reader)
     return reader_integer(reader, 8);
 }
 
-/* Reads a string that buffer_append_text wrote, and terminates it. `ret_text` needs room for
+/* Reads a string that buffer_append_sized_text wrote, and terminates it. `ret_text` needs room for
  * `size_max` + 1 bytes. If the string is longer or contains a zero byte, the reader fails and
  * `ret_text` is unchanged. */
-void reader_text(struct reader *reader, char *ret_text, size_t size_max);
+void reader_sized_text(struct reader *reader, char *ret_text, size_t size_max);
 
 /* Returns the size in bytes of the first character, or 0 if that is a control character or invalid
  * UTF-8. `size` must be above 0. */

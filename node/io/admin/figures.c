@@ -116,13 +116,13 @@ void figures_encode(const struct figures *figures, struct buffer *buffer)
     if (!timeline_interval(&figures->timeline, 0, &interval))
         return;
     buffer_append_u8(buffer, FORMAT);
-    buffer_append_text(buffer, figures->admin);
+    buffer_append_sized_text(buffer, figures->admin);
     buffer_append_varint(buffer, figures->started_ms);
     buffer_append_varint(buffer, interval.end_ms);
     append_list(buffer, figures->gauges, FIGURES_GAUGES);
     append_intervals(buffer, &figures->timeline);
     buffer_append_varint(buffer, 0);
-    buffer_append_text(buffer, "");
+    buffer_append_sized_text(buffer, "");
     append_intervals(buffer, &figures->day);
     buffer_append_varint(buffer, 0);
     buffer_append_varint(buffer, LEVEL_ROWS);
@@ -146,7 +146,7 @@ bool figures_decode(struct bytes bytes, struct figures_head *ret_head,
 
     if (reader_u8(&reader) != FORMAT)
         return false;
-    reader_text(&reader, ret_head->admin, sizeof(ret_head->admin) - 1);
+    reader_sized_text(&reader, ret_head->admin, sizeof(ret_head->admin) - 1);
     ret_head->started_ms = reader_varint(&reader);
     ret_head->end_ms = reader_varint(&reader);
     read_list(&reader, ret_head->gauges, FIGURES_GAUGES);

@@ -163,7 +163,7 @@ void manifest_encode(const struct manifest *manifest, struct buffer *buffer)
     buffer_append_u64(buffer, info->number);
     buffer_append_u64(buffer, info->begun_ms);
     buffer_append_u64(buffer, info->ended_ms);
-    buffer_append_text(buffer, info->cluster_id);
+    buffer_append_sized_text(buffer, info->cluster_id);
     buffer_append(buffer, info->ring_seed, sizeof(info->ring_seed));
     buffer_append_u64(buffer, info->limits.of[LIMIT_VALUE_BYTES]);
     buffer_append_u64(buffer, info->limits.of[LIMIT_OBJECT_BYTES]);
@@ -248,7 +248,7 @@ bool manifest_decode(struct bytes bytes, struct manifest *ret_manifest)
     info->number = reader_u64(&reader);
     info->begun_ms = reader_u64(&reader);
     info->ended_ms = reader_u64(&reader);
-    reader_text(&reader, info->cluster_id, sizeof(info->cluster_id) - 1);
+    reader_sized_text(&reader, info->cluster_id, sizeof(info->cluster_id) - 1);
     read_array(&reader, info->ring_seed, sizeof(info->ring_seed));
     info->limits.of[LIMIT_VALUE_BYTES] = reader_u64(&reader);
     info->limits.of[LIMIT_OBJECT_BYTES] = reader_u64(&reader);

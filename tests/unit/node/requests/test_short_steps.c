@@ -48,7 +48,7 @@ static void make_copies(struct twins *twins)
         twins->digests[i] = object_digest(&object, tree_key, text("b"), text("k"));
         context_of(&twins->context, &object);
     }
-    buffer_append_text(&twins->copies[COPIES - 1], "no object");
+    buffer_append_sized_text(&twins->copies[COPIES - 1], "no object");
 }
 
 static void note_asks(struct twins *twins, const struct read_effects *general,

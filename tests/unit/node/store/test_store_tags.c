@@ -34,7 +34,7 @@ static void name_key(struct named_key *named, const char *bucket, bool registers
                            .key = bytes_of_string(named->text)};
     if (!registers)
         return;
-    buffer_append_text(&named->register_name, bucket);
+    buffer_append_sized_text(&named->register_name, bucket);
     buffer_append(&named->register_name, named->text, strlen(named->text));
     named->key.bucket = bytes_of(NULL, 0);
     named->key.key = buffer_bytes(&named->register_name);
