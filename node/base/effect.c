@@ -2,6 +2,7 @@
 #include "node/base/effect.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -92,7 +93,7 @@ void effects_escape(struct buffer *text, struct bytes value)
         buffer_append(text, escaped, 4);
     }
     if (value.size > EFFECTS_ESCAPED_MAX)
-        buffer_append(text, "...", 3);
+        text_append(text, "...");
 }
 
 struct effects_quoted effects_quote(const char *text)

@@ -4,6 +4,7 @@
  * Only the handlers of those methods call this file, so other requests pay nothing for it. */
 #include "node/clients/clients.h"
 #include "proto/base/hash.h"
+#include "proto/base/text.h"
 #include "proto/msgpack/read.h"
 
 #include <inttypes.h>
@@ -35,7 +36,7 @@ static void log_audit(struct clients *clients, const char *fields, const char *l
     const char *const parts[] = {"audit ", fields, " ", label, "=\""};
 
     for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
-        buffer_append(&line, parts[i], strlen(parts[i]));
+        text_append(&line, parts[i]);
     buffer_append(&line, value.data, value.size);
     buffer_append_u8(&line, '"');
     effects_add(clients->env->effects, &(struct effect){.kind = EFFECT_LOG, .to = LOG_INFO},
@@ -56,7 +57,7 @@ static void append_arguments(struct buffer *text, struct bytes packed)
         if (text->size > 0)
             buffer_append_u8(text, ' ');
         if (text->size > ARGUMENTS_SIZE_MAX) {
-            buffer_append(text, "...", strlen("..."));
+            text_append(text, "...");
             return;
         }
         if (packed_is_bytes(&value) && value.bytes.size <= NODE_NAME_SIZE_MAX)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/listing/no_index.h"
 
+#include "proto/base/text.h"
 #include "proto/base/words.h"
 #include "proto/wire/rpc_options.h"
 
@@ -120,11 +121,6 @@ static void write_advice(const struct indexed *indexed, const struct query_text 
         (void)snprintf(ret_advice, RPC_MESSAGE_SIZE_MAX, "%s", declaration);
 }
 
-static void append_text(struct buffer *buffer, const char *text)
-{
-    buffer_append(buffer, text, strlen(text));
-}
-
 /* Appends the indexes that fit into `room` bytes, and the number of the others. */
 static void append_indexes(struct buffer *list, const struct indexed *indexed, size_t room)
 {
@@ -136,10 +132,10 @@ static void append_indexes(struct buffer *list, const struct indexed *indexed, s
         const unsigned count = index_fields_decode(indexed->fields[i], at);
         const size_t before = list->size;
 
-        append_text(list, before > 0 ? ", (" : "(");
+        text_append(list, before > 0 ? ", (" : "(");
         for (unsigned k = 0; k < count; k++) {
             buffer_append(list, at[k].text.data, at[k].text.size);
-            append_text(list, k + 1 < count ? ", " : ")");
+            text_append(list, k + 1 < count ? ", " : ")");
         }
         if (list->size > room) {
             list->size = before;
@@ -148,7 +144,7 @@ static void append_indexes(struct buffer *list, const struct indexed *indexed, s
     }
     (void)snprintf(rest, sizeof(rest), list->size > 0 ? " and %u more" : "%u", left_out);
     if (left_out > 0 || indexed->count == 0)
-        append_text(list, left_out > 0 ? rest : "none");
+        text_append(list, left_out > 0 ? rest : "none");
 }
 
 bool no_index_advises_one(const struct indexes *indexes, struct bytes bucket,

@@ -5,6 +5,7 @@
 #include "node/listing/query.h"
 #include "node/listing/query_text.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/msgpack/write.h"
 #include "proto/wire/rpc_options.h"
 
@@ -73,22 +74,17 @@ static bool is_known_array(const struct indexes *indexes, struct bytes bucket,
     return asked->is_array;
 }
 
-static void append_text(struct buffer *buffer, const char *text)
-{
-    buffer_append(buffer, text, strlen(text));
-}
-
 /* Appends a name as a literal that Python and JavaScript both take. */
 static void append_literal(struct buffer *buffer, struct bytes name, const char *suffix)
 {
-    append_text(buffer, buffer->size > 0 ? ", '" : "'");
+    text_append(buffer, buffer->size > 0 ? ", '" : "'");
     for (size_t i = 0; i < name.size; i++) {
         if (name.data[i] == '\\' || name.data[i] == '\'')
-            append_text(buffer, "\\");
+            text_append(buffer, "\\");
         buffer_append_u8(buffer, name.data[i]);
     }
-    append_text(buffer, suffix);
-    append_text(buffer, "'");
+    text_append(buffer, suffix);
+    text_append(buffer, "'");
 }
 
 static void refuse_without_index(const struct indexes *indexes, struct bytes bucket,

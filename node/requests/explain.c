@@ -3,6 +3,7 @@
  * The option `explain`, which lists each node that a request considered, its role, what became of
  * it, and how long it took. deploy/manual/reference/client-protocol.md defines the words. */
 #include "node/requests/private.h"
+#include "proto/base/text.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -133,6 +134,6 @@ void explain_text(const struct requests *requests, const struct request *request
         (void)snprintf(words, sizeof(words), "%s%s:%s:%s:%" PRIu64, text->size ? " " : "",
                        line->node, line->role, line->verdict,
                        line->asked_us ? MAX(until_us, line->asked_us) - line->asked_us : 0);
-        buffer_append(text, words, strlen(words));
+        text_append(text, words);
     }
 }

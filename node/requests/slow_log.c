@@ -2,6 +2,7 @@
  *
  * Counts each answered request. For a slow one, logs what it waited for. */
 #include "node/requests/private.h"
+#include "proto/base/text.h"
 
 #include <inttypes.h>
 
@@ -29,9 +30,9 @@ static void append_coordinators(const struct request *request, struct buffer *te
         if (!(request->forwarding.tried & (1U << i)))
             continue;
         if (text->size > 0)
-            buffer_append(text, " ", 1);
-        buffer_append(text, name, strlen(name));
-        buffer_append(text, ":coordinator", strlen(":coordinator"));
+            text_append(text, " ");
+        text_append(text, name);
+        text_append(text, ":coordinator");
     }
 }
 

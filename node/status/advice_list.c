@@ -2,6 +2,7 @@
  *
  * Writes, merges and packs lists of advice (advice.h). */
 #include "node/status/advice.h"
+#include "proto/base/text.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -65,7 +66,7 @@ void advice_add(struct buffer *list, struct advice_topic topic, const char *form
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
     if (topic.command)
-        buffer_append(&command, topic.command, strlen(topic.command));
+        text_append(&command, topic.command);
     if (topic.token.size > 0) {
         buffer_append_u8(&command, 0);
         buffer_append(&command, topic.token.data, topic.token.size);
@@ -168,7 +169,7 @@ static void append_name(struct buffer *text, const char *lead, struct bytes name
 {
     if (name.size == 0)
         return;
-    buffer_append(text, lead, strlen(lead));
+    text_append(text, lead);
     effects_escape(text, name);
     buffer_append_u8(text, '"');
 }

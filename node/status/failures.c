@@ -7,6 +7,7 @@
 #include "node/status/advice.h"
 #include "node/status/status.h"
 #include "proto/base/bits.h"
+#include "proto/base/text.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -37,11 +38,6 @@ static struct bytes name_if_main(const struct loop_status *sum, const struct fai
     return is_main ? failure_source_name(source) : bytes_of(NULL, 0);
 }
 
-static void append_words(struct buffer *text, const char *words)
-{
-    buffer_append(text, words, strlen(words));
-}
-
 /* For example: "put: 520 of 1000 with timeout or overloaded". */
 static void describe(enum rpc_method method, struct blame_tally tally, struct buffer *text)
 {
@@ -50,10 +46,10 @@ static void describe(enum rpc_method method, struct blame_tally tally, struct bu
     (void)snprintf(counts, sizeof(counts), "%s%s: %" PRIu64 " of %" PRIu64 " with ",
                    text->size > 0 ? "; " : "", rpc_method_text(method), tally.failures,
                    tally.answers);
-    append_words(text, counts);
+    text_append(text, counts);
     BITS_FOR_EACH (code, tally.codes) {
-        append_words(text, rpc_error_text((enum rpc_error)code));
-        append_words(text, code < BITS_LAST(tally.codes) ? " or " : "");
+        text_append(text, rpc_error_text((enum rpc_error)code));
+        text_append(text, code < BITS_LAST(tally.codes) ? " or " : "");
     }
 }
 

@@ -4,6 +4,7 @@
  * and their summary in one line. advice.h says where the rules are. */
 #include "node/status/advice.h"
 #include "node/status/status.h"
+#include "proto/base/text.h"
 
 struct wording {
     const char *title, *text;
@@ -68,8 +69,8 @@ static unsigned name_absent(const struct node *node, const struct loop_status *s
             status_is_too_old(node, member->id))
             continue;
         if (count++ > 0)
-            buffer_append(text, ", ", 2);
-        buffer_append(text, member->name, strlen(member->name));
+            text_append(text, ", ");
+        text_append(text, member->name);
     }
     return count;
 }
@@ -92,11 +93,11 @@ static bool word_absence(const struct node *node, const struct loop_status *sum,
 
     if (name_absent(node, sum, text) < 2)
         return false;
-    buffer_append(text, advice, strlen(advice));
+    text_append(text, advice);
     for (size_t i = 0; i < ARRAY_SIZE(results); i++) {
         if (!advice_has_absence(list, results[i].about))
             continue;
-        buffer_append(text, results[i].words, strlen(results[i].words));
+        text_append(text, results[i].words);
         has_alarm = true;
     }
     buffer_append_u8(text, 0);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/store/state_file.h"
 
+#include "proto/base/text.h"
+
 #include <stdio.h>
 
 static const char features_label[] = "features";
@@ -51,16 +53,16 @@ void store_format_append_features(struct buffer *format, uint32_t features)
 {
     if (features == 0)
         return;
-    buffer_append(format, features_label, strlen(features_label));
+    text_append(format, features_label);
     for (unsigned feature = 0; feature < FEATURE_COUNT; feature++) {
         if (features & feature_bit(feature)) {
             buffer_append_u8(format, ' ');
-            buffer_append(format, feature_name(feature), strlen(feature_name(feature)));
+            text_append(format, feature_name(feature));
         }
     }
     if (features & STORE_FEATURE_COMPRESSION) {
         buffer_append_u8(format, ' ');
-        buffer_append(format, compression_name, strlen(compression_name));
+        text_append(format, compression_name);
     }
     buffer_append_u8(format, '\n');
 }

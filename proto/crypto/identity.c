@@ -2,6 +2,7 @@
 #include "proto/crypto/identity.h"
 
 #include "proto/base/hash.h"
+#include "proto/base/text.h"
 #include "proto/base/text_file.h"
 
 #include <sodium.h>
@@ -62,31 +63,26 @@ bool hex_decode(struct bytes text, uint8_t *ret_bytes, size_t size)
            decoded == size;
 }
 
-static void append_string(struct buffer *buffer, const char *string)
-{
-    buffer_append(buffer, string, strlen(string));
-}
-
 static void append_number(struct buffer *buffer, const char *label, uint64_t number)
 {
     uint8_t bytes[8];
 
     bytes_store_big64(bytes, number);
-    append_string(buffer, label);
+    text_append(buffer, label);
     hex_append(buffer, bytes_of(bytes, sizeof(bytes)));
-    append_string(buffer, "\n");
+    text_append(buffer, "\n");
 }
 
 void identity_encode(const struct identity *identity, struct buffer *buffer)
 {
     struct buffer text = {0};
 
-    append_string(&text, head_label);
-    append_string(&text, identity->name);
-    append_string(&text, "\n");
-    append_string(&text, secret_label);
+    text_append(&text, head_label);
+    text_append(&text, identity->name);
+    text_append(&text, "\n");
+    text_append(&text, secret_label);
     hex_append(&text, bytes_of(identity->secret_key, IDENTITY_KEY_SIZE));
-    append_string(&text, "\n");
+    text_append(&text, "\n");
     if (identity->adopted)
         append_number(&text, id_label, identity->node_id);
     append_number(&text, check_label, digest64(buffer_bytes(&text)));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/crypto/key_ring.h"
 
+#include "proto/base/text.h"
 #include "proto/base/text_file.h"
 #include "proto/crypto/identity.h"
 
@@ -118,7 +119,7 @@ void key_ring_encode(const struct key_ring *ring, struct buffer *text)
 {
     for (unsigned i = 0; i < ring->count; i++) {
         hex_append(text, bytes_of(ring->at[i].secret, CLUSTER_KEY_SIZE));
-        buffer_append(text, "\n", 1);
+        text_append(text, "\n");
     }
 }
 

@@ -15,11 +15,11 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/prng.h"
+#include "proto/base/text.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_watch.h"
 #include "proto/gateway/redis/refusals.h"
 #include "proto/gateway/settings.h"
-#include "proto/gateway/text.h"
 #include "proto/metrics/histogram.h"
 
 #include <sys/queue.h>

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-gateway_sources = files('budget.c', 'calls.c', 'connections.c', 'metrics.c', 'tenants.c', 'text.c')
+gateway_sources = files('budget.c', 'calls.c', 'connections.c', 'metrics.c', 'tenants.c')
 gateway_sources += files('redis/action.c', 'redis/commands.c', 'redis/connect.c', 'redis/keys.c',
   'redis/listing.c', 'redis/resp.c', 'redis/session.c', 'redis/transaction.c', 'redis/turn.c')
 gateway_sources += files('redis/claims.c', 'redis/joint.c', 'redis/order.c', 'redis/refusals.c',

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/metrics/exposition.h"
 
+#include "proto/base/text.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -17,11 +19,6 @@ const struct histogram_scale histogram_bytes = {.count = 10,
                                                            16 << 20}};
 const struct histogram_scale histogram_count = {.count = 9,
                                                 .bounds = {0, 1, 2, 3, 5, 10, 20, 50, 100}};
-
-static void put_text(struct buffer *text, const char *more)
-{
-    buffer_append(text, more, strlen(more));
-}
 
 /* Appends a value in decimal, and microseconds as seconds: 1500000 becomes 1.5. It uses no floating
  * point, so no precision is lost. */
@@ -44,17 +41,17 @@ static void put_number(struct buffer *text, uint64_t value, enum exposition_unit
 
 static void put_label(struct buffer *text, const struct exposition_label *label)
 {
-    put_text(text, label->name);
-    put_text(text, "=\"");
+    text_append(text, label->name);
+    text_append(text, "=\"");
     for (const char *at = label->value; *at; at++) {
         if (*at == '\n')
-            put_text(text, "\\n");
+            text_append(text, "\\n");
         else if (*at == '"' || *at == '\\')
             buffer_append(text, (const char[]){'\\', *at}, 2);
         else
             buffer_append(text, at, 1);
     }
-    put_text(text, "\"");
+    text_append(text, "\"");
 }
 
 void exposition_family(struct buffer *text, const char *name, enum exposition_type type,
@@ -64,29 +61,29 @@ void exposition_family(struct buffer *text, const char *name, enum exposition_ty
 
     assert(!strchr(help, '\n'));
     assert(!strpbrk(help, "\n\\"));
-    put_text(text, "# HELP ");
-    put_text(text, name);
-    put_text(text, " ");
-    put_text(text, help);
-    put_text(text, "\n# TYPE ");
-    put_text(text, name);
-    put_text(text, " ");
-    put_text(text, types[type]);
-    put_text(text, "\n");
+    text_append(text, "# HELP ");
+    text_append(text, name);
+    text_append(text, " ");
+    text_append(text, help);
+    text_append(text, "\n# TYPE ");
+    text_append(text, name);
+    text_append(text, " ");
+    text_append(text, types[type]);
+    text_append(text, "\n");
 }
 
 void exposition_sample(struct buffer *text, const char *name, const struct exposition_label *labels,
                        unsigned label_count, uint64_t value, enum exposition_unit unit)
 {
     assert(labels || label_count == 0);
-    put_text(text, name);
+    text_append(text, name);
     for (unsigned i = 0; i < label_count; i++) {
-        put_text(text, i == 0 ? "{" : ",");
+        text_append(text, i == 0 ? "{" : ",");
         put_label(text, &labels[i]);
     }
-    put_text(text, label_count ? "} " : " ");
+    text_append(text, label_count ? "} " : " ");
     put_number(text, value, unit);
-    put_text(text, "\n");
+    text_append(text, "\n");
 }
 
 void exposition_histogram(struct buffer *text, const char *name,
@@ -107,7 +104,7 @@ void exposition_histogram(struct buffer *text, const char *name,
         if (i < scale->count)
             put_number(&bound, scale->bounds[i], unit);
         else
-            put_text(&bound, "+Inf");
+            text_append(&bound, "+Inf");
         (void)snprintf(number, sizeof(number), "%.*s", (int)bound.size, (const char *)bound.data);
         count += histogram->buckets[i];
         exposition_sample(text, series, labels, known + 1, count, EXPOSITION_NUMBER);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/model/query_parts.h"
 
+#include "proto/base/text.h"
 #include "proto/wire/rpc.h"
 
 #include <stdio.h>
@@ -95,8 +96,8 @@ static void append_name(struct buffer *json, const char *name)
     if (json->size > 1)
         buffer_append_u8(json, ',');
     buffer_append_u8(json, '"');
-    buffer_append(json, name, strlen(name));
-    buffer_append(json, "\":", 2);
+    text_append(json, name);
+    text_append(json, "\":");
 }
 
 static const char *append_missing(struct buffer *json, const struct query_parts *parts,

@@ -3,6 +3,7 @@
 
 #include "proto/base/bits.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/base/text_file.h"
 #include "proto/crypto/identity.h"
 
@@ -71,8 +72,8 @@ void auth_digest(struct bytes token, uint8_t ret_digest[static AUTH_DIGEST_SIZE]
 void auth_token_text(const char *name, const uint8_t secret[static AUTH_SECRET_SIZE],
                      struct buffer *text)
 {
-    buffer_append(text, name, strlen(name));
-    buffer_append(text, ".", 1);
+    text_append(text, name);
+    text_append(text, ".");
     hex_append(text, bytes_of(secret, AUTH_SECRET_SIZE));
 }
 
@@ -146,7 +147,7 @@ static void append_limits(const struct auth_token *token, struct buffer *text)
 
     for (unsigned i = 0; token->exact >> i & 1; i++) {
         (void)snprintf(word, sizeof(word), " bucket=%s", token->prefixes[i]);
-        buffer_append(text, word, strlen(word));
+        text_append(text, word);
     }
     for (unsigned i = 0; i < AUTH_RATES; i++) {
         (void)snprintf(word, sizeof(word), " %s=%" PRIu64, auth_rate_names[i], token->per_s[i]);
@@ -163,21 +164,21 @@ bool auth_line(const struct auth_token *token, struct buffer *text)
         fits = is_prefix(bytes_of_string(token->prefixes[i]));
     if (!fits)
         return false;
-    buffer_append(text, token->name, strlen(token->name));
-    buffer_append(text, " ", 1);
-    buffer_append(text, role, strlen(role));
+    text_append(text, token->name);
+    text_append(text, " ");
+    text_append(text, role);
     append_limits(token, text);
-    buffer_append(text, " ", 1);
+    text_append(text, " ");
     hex_append(text, bytes_of(token->digest, AUTH_DIGEST_SIZE));
     for (unsigned i = BITS_COUNT(token->exact); i < token->prefix_count; i++) {
         const char *quote = needs_quotes(token, i) ? "\"" : "";
 
-        buffer_append(text, " ", 1);
-        buffer_append(text, quote, strlen(quote));
-        buffer_append(text, token->prefixes[i], strlen(token->prefixes[i]));
-        buffer_append(text, quote, strlen(quote));
+        text_append(text, " ");
+        text_append(text, quote);
+        text_append(text, token->prefixes[i]);
+        text_append(text, quote);
     }
-    buffer_append(text, "\n", 1);
+    text_append(text, "\n");
     return true;
 }
 

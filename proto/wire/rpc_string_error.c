@@ -2,6 +2,7 @@
  *
  * Errors as strings, for clients that accept nothing else:
  * deploy/manual/reference/client-protocol.md, "Errors". */
+#include "proto/base/text.h"
 #include "proto/msgpack/read.h"
 #include "proto/wire/rpc.h"
 
@@ -10,7 +11,7 @@
 
 static void append(struct buffer *text, const char *separator, struct bytes bytes)
 {
-    buffer_append(text, separator, strlen(separator));
+    text_append(text, separator);
     buffer_append(text, bytes.data, bytes.size);
 }
 
@@ -51,7 +52,7 @@ struct bytes rpc_with_string_error(struct bytes answer, struct buffer *scratch)
         return answer;
     append(&text, "", response.code);
     append(&text, ": ", response.message);
-    buffer_append(&text, " [", 2);
+    text_append(&text, " [");
     append_details(&text, response.result);
     buffer_append_u8(&text, ']');
 

@@ -3,6 +3,7 @@
  * The relay's commands. One process serves; each further call hands it a command through a Unix
  * socket, and prints the answer. An answer begins with '0', or with '1' for an error. */
 #include "deploy/local/wan/wan.h"
+#include "proto/base/text.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -41,7 +42,7 @@ __attribute__((format(printf, 1, 2))) static bool say(const char *format, ...)
     va_start(arguments, format);
     (void)vsnprintf(line, sizeof(line), format, arguments);
     va_end(arguments);
-    buffer_append(&answer, line, strlen(line));
+    text_append(&answer, line);
     buffer_append_u8(&answer, '\n');
     return false;
 }
@@ -182,7 +183,7 @@ static bool obey(char *text)
         if (commands[i].words == count && strcmp(commands[i].name, words[0]) == 0)
             return commands[i].run(words);
     }
-    buffer_append(&answer, usage, strlen(usage));
+    text_append(&answer, usage);
     return false;
 }
 
@@ -248,7 +249,7 @@ static int ask(int fd, const struct sockaddr_un *address, char **words)
     CLEANUP(buffer_fini) struct buffer command = {0};
 
     for (; *words; words++) {
-        buffer_append(&command, *words, strlen(*words));
+        text_append(&command, *words);
         buffer_append_u8(&command, ' ');
     }
     (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));

@@ -6,6 +6,7 @@
 #include "node/io/loop/timer.h"
 #include "node/io/net/net.h"
 #include "node/io/net/stream.h"
+#include "proto/base/text.h"
 #include "proto/metrics/exposition.h"
 
 #include <errno.h>
@@ -38,8 +39,8 @@ static void close_connection(struct admin_connection *connection)
 
 static void add_line(struct buffer *body, const char *line)
 {
-    buffer_append(body, line, strlen(line));
-    buffer_append(body, "\n", 1);
+    text_append(body, line);
+    text_append(body, "\n");
 }
 
 /* Fills in the body and its type. */

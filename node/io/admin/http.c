@@ -6,8 +6,9 @@
  * where the system's security updates do not reach it. tests/fuzz/fuzz_http.c fuzzes this file. */
 #include "node/io/admin/http.h"
 
+#include "proto/base/text.h"
+
 #include <stdio.h>
-#include <strings.h>
 #include <time.h>
 
 enum { HEADER_SIZE_MAX = 512, DATE_SIZE = 64 };
@@ -50,12 +51,6 @@ static bool equals_text(struct bytes bytes, const char *text)
     return bytes_equal(bytes, bytes_of_string(text));
 }
 
-/* Ignores case, as HTTP does for the names of headers. */
-static bool name_equals(struct bytes name, const char *text)
-{
-    return name.size == strlen(text) && strncasecmp((const char *)name.data, text, name.size) == 0;
-}
-
 /* Takes a line off `rest`, and drops its CRLF. Returns HTTP_E_MORE if the line is incomplete, and
  * then *ret_line has its beginning. Returns HTTP_E_REFUSED if the line has a forbidden byte. */
 static int take_line(struct bytes *rest, bool target, struct bytes *ret_line)
@@ -86,7 +81,7 @@ static bool parse_target(struct bytes target, struct bytes *ret_path)
     static const char scheme[] = "http://";
     const uint8_t *query;
 
-    if (target.size > strlen(scheme) && memcmp(target.data, scheme, strlen(scheme)) == 0) {
+    if (target.size > strlen(scheme) && bytes_begin_with_text(target, scheme)) {
         const uint8_t *path;
 
         (void)take_bytes(&target, strlen(scheme));
@@ -144,10 +139,9 @@ static struct bytes trimmed(struct bytes value)
  */
 static bool is_browser_header(struct bytes name, struct bytes value)
 {
-    if (name_equals(name, "user-agent"))
+    if (text_is(name, "user-agent"))
         return equals_text(take_bytes(&value, token_size(value)), "Mozilla");
-    return name_equals(name, "accept-language") || name_equals(name, "origin") ||
-           name_equals(name, "referer");
+    return text_is(name, "accept-language") || text_is(name, "origin") || text_is(name, "referer");
 }
 
 static enum http_status parse_header(struct bytes line, struct head *head,
@@ -159,13 +153,13 @@ static enum http_status parse_header(struct bytes line, struct head *head,
         return HTTP_BAD_REQUEST; /* this includes folded lines, which are obsolete and ambiguous */
     (void)take_bytes(&line, 1);
     line = trimmed(line);
-    if (name_equals(name, "host")) {
+    if (text_is(name, "host")) {
         head->hosts++;
         request->host = line;
     }
     request->browser = request->browser || is_browser_header(name, line);
-    if (name_equals(name, "transfer-encoding") ||
-        (name_equals(name, "content-length") && !equals_text(line, "0")))
+    if (text_is(name, "transfer-encoding") ||
+        (text_is(name, "content-length") && !equals_text(line, "0")))
         return HTTP_BODY_NOT_ALLOWED;
     if (++head->headers > HTTP_HEADERS_MAX)
         return HTTP_TOO_LARGE;
@@ -197,7 +191,7 @@ int http_parse(struct bytes bytes, struct http_request *ret_request, enum http_s
     int r;
 
     /* One empty line before the request is ignored, as RFC 9112, 2.2 asks. */
-    if (head.rest.size >= 2 && memcmp(head.rest.data, "\r\n", 2) == 0)
+    if (bytes_begin_with_text(head.rest, "\r\n"))
         (void)take_bytes(&head.rest, 2);
     while ((r = take_line(&head.rest, first, &line)) == 0 && (line.size > 0 || first)) {
         status =

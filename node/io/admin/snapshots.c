@@ -6,6 +6,7 @@
 #include "node/io/loop/timer.h"
 #include "node/status/findings.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/commit.h"
 #include "proto/msgpack/json.h"
 #include "proto/msgpack/write.h"
@@ -299,7 +300,7 @@ static void append_json(const struct buffer *packed, size_t flags, struct buffer
     json_t *value = packed_json(buffer_bytes(packed));
 
     (void)json_dump_callback(value, append, json, flags);
-    buffer_append(json, "\n", 1);
+    text_append(json, "\n");
     json_decref(value);
 }
 

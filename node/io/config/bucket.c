@@ -4,6 +4,7 @@
 #include "node/io/config/value.h"
 #include "proto/base/bits.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/wire/rpc_options.h"
 
 #include <inttypes.h>
@@ -221,18 +222,18 @@ void config_print_bucket(const struct node_bucket *bucket, struct buffer *text)
         else if (number < 0)
             value = rpc_quorum_word((int32_t)number);
         buffer_append(text, option->name, option->name_size);
-        buffer_append(text, " = ", 3);
-        buffer_append(text, value, strlen(value));
-        buffer_append(text, "\n", 1);
+        text_append(text, " = ");
+        text_append(text, value);
+        text_append(text, "\n");
     }
     if (bucket->keep_deletes_ms > 0) {
         char duration[VALUE_TEXT_SIZE];
 
         value_duration_text(bucket->keep_deletes_ms, duration);
-        buffer_append(text, "keep_deletes = ", strlen("keep_deletes = "));
-        buffer_append(text, duration, strlen(duration));
-        buffer_append(text, "\n", 1);
+        text_append(text, "keep_deletes = ");
+        text_append(text, duration);
+        text_append(text, "\n");
     }
     if (bucket->sorted)
-        buffer_append(text, "sorted = true\n", strlen("sorted = true\n"));
+        text_append(text, "sorted = true\n");
 }

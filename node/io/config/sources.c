@@ -4,6 +4,7 @@
 #include "node/io/config/text.h"
 #include "node/io/config/value.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/base/text_file.h"
 
 #include <limits.h>
@@ -64,8 +65,8 @@ static bool is_blank(char character)
 static size_t size_without_comment(const char *line, size_t size)
 {
     const size_t key_size = strcspn(line, " \t=:\r\n");
-    const bool path = key_size > 4 && (strncmp(line + key_size - 4, "_dir", 4) == 0 ||
-                                       strncmp(line + key_size - 4, "file", 4) == 0);
+    const bool path = key_size > 4 && (text_begins_with(line + key_size - 4, "_dir") ||
+                                       text_begins_with(line + key_size - 4, "file"));
     size_t at = strcspn(line, "=:\r\n") + 1;
 
     if (at >= size || line[0] == '[')
@@ -188,8 +189,8 @@ static bool is_foreign_variable(const char *key)
         if (strcmp(key, names[i]) == 0)
             return true;
     }
-    return strncmp(key, "SERVICE_", 8) == 0 || strstr(key, "_SERVICE_") ||
-           strcmp(key, "PORT") == 0 || strncmp(key, "PORT_", 5) == 0 ||
+    return text_begins_with(key, "SERVICE_") || strstr(key, "_SERVICE_") ||
+           strcmp(key, "PORT") == 0 || text_begins_with(key, "PORT_") ||
            (port && (port[5] == '\0' || port[5] == '_'));
 }
 
@@ -254,7 +255,7 @@ static void read_variable(struct config *config, const char *variable, char *err
     const struct source source = {CONFIG_VARIABLE, name};
     const struct setting *setting;
 
-    if (!value || strncmp(variable, variable_prefix, strlen(variable_prefix)) != 0)
+    if (!value || !text_begins_with(variable, variable_prefix))
         return;
     (void)snprintf(name, sizeof(name), "%.*s", (int)(value - variable), variable);
     variable_key(name, key);
@@ -336,7 +337,7 @@ static int parse_flag(const char *text, struct flag *flag, char *ret_error)
         text = "--help";
     if (strcmp(text, "-V") == 0)
         text = "--version";
-    if (strncmp(text, "--", 2) != 0 || text[2] == '\0') {
+    if (!text_begins_with(text, "--") || text[2] == '\0') {
         return config_add_error(
             ret_error,
             "unexpected argument '%s': a configuration file is named by --config, and "
@@ -365,7 +366,7 @@ static int next_flag(int count, char *const *arguments, int *index, struct flag 
     bool takes_value;
 
     if (r != 0 && flag->key[0] && !flag->value && *index < count &&
-        strncmp(arguments[*index], "--", 2) != 0)
+        !text_begins_with(arguments[*index], "--"))
         (*index)++;
     if (r != 0)
         return r;

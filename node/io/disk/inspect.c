@@ -6,6 +6,7 @@
 #include "node/io/disk/disk.h"
 #include "node/io/disk/store_dirs.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -27,11 +28,6 @@ static bool drops_spares(const struct inspect_job *inspection)
     return inspection->last_segment == UINT64_MAX;
 }
 
-static bool begins_with(const char *name, const char *prefix)
-{
-    return strncmp(name, prefix, strlen(prefix)) == 0;
-}
-
 static int judge_old_store(const struct inspect_job *inspection, const char *name)
 {
     static const char *const prefixes[] = {STORE_ASIDE_PREFIX, STORE_GIVEN_UP_PREFIX,
@@ -39,7 +35,7 @@ static int judge_old_store(const struct inspect_job *inspection, const char *nam
 
     (void)inspection;
     for (size_t i = 0; i < ARRAY_SIZE(prefixes); i++) {
-        if (begins_with(name, prefixes[i]))
+        if (text_begins_with(name, prefixes[i]))
             return EEXIST;
     }
     return 0;
@@ -52,7 +48,7 @@ static int judge_own_file(const struct inspect_job *inspection, const char *name
 
     if (!drops_spares(inspection))
         return segment_id(name, &id) && id <= inspection->last_segment ? EBUSY : 0;
-    if (!begins_with(name, "spare-") || unlinkat(disk->store, name, 0) == 0)
+    if (!text_begins_with(name, "spare-") || unlinkat(disk->store, name, 0) == 0)
         return 0;
     return errno == ENOENT ? 0 : errno;
 }

@@ -3,6 +3,7 @@
 
 #include "node/io/disk/whole_file.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -102,8 +103,8 @@ static bool list_has(const char *list, const char *word)
 
 static bool is_ram_disk(const struct mount *mount)
 {
-    return strncmp(mount->source, "/dev/zram", strlen("/dev/zram")) == 0 ||
-           strncmp(mount->source, "/dev/ram", strlen("/dev/ram")) == 0;
+    return text_begins_with(mount->source, "/dev/zram") ||
+           text_begins_with(mount->source, "/dev/ram");
 }
 
 /* With some storage drivers and sandboxes, a container's layer has the same type and device as a

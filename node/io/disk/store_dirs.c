@@ -2,6 +2,7 @@
 #include "node/io/disk/store_dirs.h"
 
 #include "node/io/disk/segments.h"
+#include "proto/base/text.h"
 
 #include <errno.h>
 #include <fnmatch.h>
@@ -144,7 +145,7 @@ bool store_dir_find(int directory, const char *prefix, char ret_name[static STOR
     if (directory < 0 || directory_list(directory, &names) < 0)
         return false;
     for (size_t at = 0; (name = directory_next(&names, &at));) {
-        if (strncmp(name, prefix, strlen(prefix)) == 0 && strlen(name) < STORE_NAME_SIZE) {
+        if (text_begins_with(name, prefix) && strlen(name) < STORE_NAME_SIZE) {
             memcpy(ret_name, name, strlen(name) + 1);
             return true;
         }

@@ -6,6 +6,7 @@
 #include "node/io/disk/store_parts.h"
 #include "node/io/log.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -69,7 +70,7 @@ static int make_asides_readable(const struct dir_start *start)
     const char *name;
 
     for (size_t at = 0; r == 0 && (name = directory_next(&names, &at));) {
-        const bool is_aside = strncmp(name, STORE_ASIDE_PREFIX, strlen(STORE_ASIDE_PREFIX)) == 0;
+        const bool is_aside = text_begins_with(name, STORE_ASIDE_PREFIX);
         CLEANUP(directory_close) int aside = is_aside ? directory_open(start->directory, name) : -1;
 
         if (aside >= 0 && directory_entry_size(aside, "state") == 0 &&

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/io/net/stream.h"
 
+#include "proto/base/text.h"
 #include "proto/base/value_limit.h"
 #include "proto/io/tls.h"
 #include "proto/wire/message.h"
@@ -31,7 +32,7 @@ int measure_request(struct bytes bytes, size_t *ret_size, const char **ret_why)
         return SCAN_E_REFUSED;
     }
     for (unsigned i = 0; r == SCAN_E_REFUSED && ret_why && i < ARRAY_SIZE(limits); i++) {
-        if (strncmp(limits[i], *ret_why, strlen(*ret_why)) == 0)
+        if (text_begins_with(limits[i], *ret_why))
             *ret_why = limits[i];
     }
     return r;

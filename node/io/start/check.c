@@ -8,6 +8,7 @@
 #include "node/io/disk/store_reader.h"
 #include "node/store/recovery/check.h"
 #include "node/store/state_file.h"
+#include "proto/base/text.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -61,7 +62,7 @@ static int read_format(struct check *check)
         return refuse_check(check, "there is no store");
     if (!store_format_take_features(&format, &features, check->error))
         return NODE_E_CONFIG;
-    if (strncmp((const char *)text.data, head, strlen(head)) != 0 ||
+    if (!text_begins_with((const char *)text.data, head) ||
         !find_partitions((char *)text.data, &check->options.partitions))
         return refuse_check(check, "store/FORMAT is damaged or of another version of shoald");
     return 0;

@@ -12,6 +12,7 @@
 #include "node/io/start/setup.h"
 #include "node/status/checks.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 
 #include <arpa/inet.h>
 #include <inttypes.h>
@@ -38,7 +39,7 @@ struct setup_watch {
 
 static bool is_in_tmp(const char *path)
 {
-    return strncmp(path, "/tmp", 4) == 0 && (path[4] == '/' || path[4] == '\0');
+    return text_begins_with(path, "/tmp") && (path[4] == '/' || path[4] == '\0');
 }
 
 /* A link is at risk there too, and so is its target. */

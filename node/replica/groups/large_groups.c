@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replica/private.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 
 #include <inttypes.h>
 
@@ -81,7 +82,7 @@ static void log_group(struct replica *replica, const char *event, struct bytes b
     CLEANUP(buffer_fini) struct buffer text = {0};
 
     effects_escape(&text, bucket);
-    buffer_append(&text, " group=", strlen(" group="));
+    text_append(&text, " group=");
     effects_escape(&text, name);
     effects_log(replica->env->effects, LOG_WARNING,
                 "%s bucket=%.*s keys=%" PRIu64 " bytes=%" PRIu64, event, (int)text.size,

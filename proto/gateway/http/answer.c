@@ -2,6 +2,7 @@
  *
  * Writes answers, and turns failures into statuses. */
 #include "proto/base/base64.h"
+#include "proto/base/text.h"
 #include "proto/client/lib/answers/wanted.h"
 #include "proto/client/lib/reply.h"
 #include "proto/gateway/http/http.h"
@@ -29,9 +30,9 @@ static void add_number(struct buffer *buffer, uint64_t number)
 
 static struct buffer *begin_header(struct http_request *request, const char *name)
 {
-    text_add(&request->headers, "\r\n");
-    text_add(&request->headers, name);
-    text_add(&request->headers, ": ");
+    text_append(&request->headers, "\r\n");
+    text_append(&request->headers, name);
+    text_append(&request->headers, ": ");
     return &request->headers;
 }
 
@@ -69,7 +70,7 @@ void http_header_unfit(struct http_request *request, const struct shoal_reply *r
 void http_header_context(struct http_request *request, struct shoal_bytes context)
 {
     if (context.size > CONTEXT_SIZE_MAX)
-        text_add(begin_header(request, http_field_names[FIELD_CONTEXT]), HTTP_CONTEXT_TOO_LARGE);
+        text_append(begin_header(request, http_field_names[FIELD_CONTEXT]), HTTP_CONTEXT_TOO_LARGE);
     else if (context.size > 0)
         base64_encode(http_bytes(context), begin_header(request, http_field_names[FIELD_CONTEXT]));
 }
@@ -119,24 +120,25 @@ bool http_answer_head(struct http_request *request, unsigned status, const char 
     request->answered = true;
     request->keep_alive &= !request->gateway->stopping;
     if (type)
-        text_add(begin_header(request, "Content-Type"), type);
+        text_append(begin_header(request, "Content-Type"), type);
     if (type && !(head && status == 300)) /* the size is unknown, because HEAD has read no values */
         http_header_number(request, "Content-Length", size);
     if (!request->keep_alive || request->parser.http_minor == 0)
-        text_add(begin_header(request, "Connection"), request->keep_alive ? "keep-alive" : "close");
+        text_append(begin_header(request, "Connection"),
+                    request->keep_alive ? "keep-alive" : "close");
     if (status == 401)
-        text_add(begin_header(request, "WWW-Authenticate"), "Bearer");
-    text_add(begin_header(request, "Date"), request->gateway->date);
+        text_append(begin_header(request, "WWW-Authenticate"), "Bearer");
+    text_append(begin_header(request, "Date"), request->gateway->date);
     buffer_reserve(output,
                    request->headers.size + sizeof(fixed_headers) + 64 + (has_body ? size : 0));
-    text_add(output, "HTTP/1.1 ");
+    text_append(output, "HTTP/1.1 ");
     add_number(output, status);
-    text_add(output, " ");
-    text_add(output, phrase_of(status));
+    text_append(output, " ");
+    text_append(output, phrase_of(status));
     buffer_append(output, request->headers.data, request->headers.size);
-    text_add(output, "\r\n");
-    text_add(output, fixed_headers);
-    text_add(output, "\r\n");
+    text_append(output, "\r\n");
+    text_append(output, fixed_headers);
+    text_append(output, "\r\n");
     gateway_request_ended(request->call.connection, result_of(request, status), request->began_us);
     request->reserved = 0;
     http_count_memory(request);
@@ -188,7 +190,7 @@ void http_answer_json(struct http_request *request, unsigned status, json_t *jso
             buffer_append(output, text.data, size);
         else
             (void)http_encode_json(json, output, size);
-        text_add(output, "\n");
+        text_append(output, "\n");
     }
     json_decref(json);
     gateway_count_memory(request->call.connection);

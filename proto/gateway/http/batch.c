@@ -3,6 +3,7 @@
  * Many keys in one request. All items are checked before the first is sent, and each gets its own
  * result. */
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/client/lib/batches/together.h"
 #include "proto/client/lib/for_tool.h"
 #include "proto/client/shoal.h"
@@ -78,12 +79,12 @@ static void answer(struct http_request *request)
     http_header_counts(request, batch->counts);
     if (!http_answer_head(request, status_of(batch), HTTP_JSON, size))
         return;
-    text_add(output, opening);
+    text_append(output, opening);
     for (size_t i = 0; i < batch->count; i++) {
         buffer_append(output, ",", i > 0);
         buffer_append(output, batch->items[i].result.data, batch->items[i].result.size);
     }
-    text_add(output, closing);
+    text_append(output, closing);
     gateway_count_memory(request->call.connection);
     drop_results(batch);
 }

@@ -4,6 +4,8 @@
  * decimal strings, because many readers round numbers above 2^53. */
 #include "proto/msgpack/json.h"
 
+#include "proto/base/text.h"
+#include "proto/base/text_file.h"
 #include "proto/gateway/http/http.h"
 
 #include <inttypes.h>
@@ -47,8 +49,7 @@ bool http_read_json(struct http_request *request)
         return http_refuse(request, 415, "bad_request",
                            "the body needs Content-Type: application/json (curl --json)");
     }
-    if (text.size >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0)
-        text = bytes_of(text.data + 3, text.size - 3);
+    text = text_file_without_bom(text);
     count = count_values(text);
     if (count > VALUES_MAX)
         return http_refuse(request, 413, "too_large", "a body has at most 65,536 JSON values");

@@ -2,6 +2,7 @@
  *
  * Listings, scans, queries and following, a page at a time. */
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_follow.h"
 #include "proto/client/shoal_index.h"
@@ -298,7 +299,7 @@ static bool read_cursor(struct http_request *request)
     if (!cursor || json_is_null(cursor))
         return true;
     if (json_is_string(cursor) && strcmp(json_string_value(cursor), SHOAL_FOLLOW_NOW) == 0) {
-        buffer_append(&request->context, SHOAL_FOLLOW_NOW, strlen(SHOAL_FOLLOW_NOW));
+        text_append(&request->context, SHOAL_FOLLOW_NOW);
         return true;
     }
     return (json_is_string(cursor) &&

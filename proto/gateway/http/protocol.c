@@ -3,6 +3,7 @@
  * Receives HTTP/1.1 requests with llhttp. A head is collected whole before it is parsed, so each
  * header arrives in one piece. */
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/base/value_limit.h"
 #include "proto/gateway/http/http.h"
 
@@ -262,7 +263,7 @@ static bool may_receive_body(struct http_request *request, size_t arrived)
     if (request->body.capacity < request->declared)
         buffer_reserve(&request->body, request->declared);
     if (request->owes_continue)
-        text_add(&request->call.connection->output, "HTTP/1.1 100 Continue\r\n\r\n");
+        text_append(&request->call.connection->output, "HTTP/1.1 100 Continue\r\n\r\n");
     request->owes_continue = false;
     return true;
 }

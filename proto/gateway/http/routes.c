@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Decides whether a request is admitted, and finds its handler. */
+#include "proto/base/text.h"
 #include "proto/gateway/http/http.h"
 
 #include <arpa/inet.h>
@@ -238,7 +239,7 @@ static const struct route *find_route(struct http_request *request, struct bytes
         if (route->method == method)
             return route;
         buffer_append(&allowed, ", ", allowed.size ? 2 : 0);
-        text_add(&allowed, name);
+        text_append(&allowed, name);
     }
     if (allowed.size == 0) {
         http_refuse(request, 404, "unknown_path",

@@ -2,6 +2,7 @@
  *
  * The sockets of clients, with or without TLS. */
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/gateway/io/server.h"
 
 #include <errno.h>
@@ -78,7 +79,7 @@ static void take_records(struct client_socket *socket, struct bytes arrived)
     int r = 0;
 
     if (!socket->greeted && !tls_begins(arrived)) {
-        text_add(&socket->wire, connection->protocol->needs_tls);
+        text_append(&socket->wire, connection->protocol->needs_tls);
         give_up_tls(socket);
         return;
     }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/gateway/redis/resp.h"
 
+#include "proto/base/text.h"
+
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -204,7 +206,7 @@ static void write_line(struct buffer *answer, uint8_t type, struct bytes text)
 {
     buffer_append_u8(answer, type);
     buffer_append(answer, text.data, text.size);
-    buffer_append(answer, "\r\n", 2);
+    text_append(answer, "\r\n");
 }
 
 static void write_head(struct buffer *answer, uint8_t type, int64_t number)
@@ -229,7 +231,7 @@ void resp_bulk(struct buffer *answer, struct bytes value)
     buffer_reserve(answer, HEAD_SIZE_MAX + value.size + 2);
     write_head(answer, '$', (int64_t)value.size);
     buffer_append(answer, value.data, value.size);
-    buffer_append(answer, "\r\n", 2);
+    text_append(answer, "\r\n");
 }
 
 void resp_text(struct buffer *answer, const char *text)

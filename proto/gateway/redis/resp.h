@@ -4,7 +4,7 @@
  * strings, or an inline request, which is a line of words. */
 #pragma once
 
-#include "proto/gateway/text.h"
+#include "proto/base/text.h"
 
 #include <stdarg.h>
 

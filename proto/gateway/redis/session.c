@@ -2,6 +2,7 @@
 #include "proto/gateway/redis/session.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/base/value_limit.h"
 
 #include <stdio.h>
@@ -140,14 +141,10 @@ const char *redis_error_code(const char *code, bool has_token)
                                                                               : "UNAVAILABLE";
 }
 
-static bool has_code(struct bytes answer, const char *start)
-{
-    return answer.size >= strlen(start) && memcmp(answer.data, start, strlen(start)) == 0;
-}
-
 bool redis_is_refusal(struct bytes answer)
 {
-    return has_code(answer, "-LIMIT ") || has_code(answer, "-UNSUPPORTED ");
+    return bytes_begin_with_text(answer, "-LIMIT ") ||
+           bytes_begin_with_text(answer, "-UNSUPPORTED ");
 }
 
 /* A request for a key can only be too large because of its value. A listing has no steps. */

@@ -2,6 +2,7 @@
 #include "proto/tool/backup/copy_plan.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/tool/backup/files/damage.h"
 #include "proto/tool/backup/files/layer.h"
 #include "proto/tool/cli/lines.h"
@@ -108,7 +109,7 @@ static void add_removed(struct buffer *list, const struct backup_dir *dir, const
 
         line = line_trim(line);
         (void)snprintf(name, sizeof(name), "%.*s", (int)line.size, (const char *)line.data);
-        if (strncmp(name, prefix, strlen(prefix)) == 0 && is_own_name(name + strlen(prefix)) &&
+        if (text_begins_with(name, prefix) && is_own_name(name + strlen(prefix)) &&
             is_gone(dir, name))
             buffer_append(list, name, strlen(name) + 1);
     }

@@ -1,17 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/backup/destination.h"
 
+#include "proto/base/text.h"
 #include "proto/tool/cli/lines.h"
 #include "proto/tool/cli/tool.h"
 
-static bool begins_with(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 static bool names_program(const char *text)
 {
-    return begins_with(text, "rsync:") || begins_with(text, "rclone:");
+    return text_begins_with(text, "rsync:") || text_begins_with(text, "rclone:");
 }
 
 /* Returns what is wrong with the destination, or NULL. */
@@ -26,8 +22,8 @@ static const char *find_mistake(const struct destination *destination)
         if (names_program(at + 1))
             return "names several destinations; run shoal backups DIR --copy once for each";
     }
-    if (!destination->is_local || begins_with(target, "./") || begins_with(target, "../") ||
-        (target[0] == '/' && target[1] != '/'))
+    if (!destination->is_local || text_begins_with(target, "./") ||
+        text_begins_with(target, "../") || (target[0] == '/' && target[1] != '/'))
         return NULL;
     return "would make a directory on this machine; write rsync:HOST:/PATH or "
            "rclone:REMOTE:BUCKET/PATH with both colons, or begin a local path with one / or ./";
@@ -42,9 +38,9 @@ bool destination_parse(const char *text, struct destination *ret_destination)
         return false;
     }
     /* This is rsync's own syntax for a daemon, so the prefix belongs to the target. */
-    if (begins_with(text, "rsync://"))
+    if (text_begins_with(text, "rsync://"))
         target = text;
-    *ret_destination = (struct destination){.uses_rsync = begins_with(text, "rsync:"),
+    *ret_destination = (struct destination){.uses_rsync = text_begins_with(text, "rsync:"),
                                             .is_local = target[strcspn(target, ":/")] != ':',
                                             .target = target};
     /* rclone's REMOTE,OPTION=VALUE:PATH may have slashes before its colon. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/backup/keep.h"
 
+#include "proto/base/text.h"
 #include "proto/tool/io/utc.h"
 
 #include <stdlib.h>
@@ -19,7 +20,7 @@ static const char *parse_rule(const char *at, struct keep_rules *rules)
     size_t digits;
 
     for (unsigned i = 0; i < KEEP_PERIODS && target == &rules->count; i++) {
-        if (strncmp(at, names[i], strlen(names[i])) == 0) {
+        if (text_begins_with(at, names[i])) {
             target = &rules->periods[i];
             at += strlen(names[i]);
         }
@@ -31,10 +32,10 @@ static const char *parse_rule(const char *at, struct keep_rules *rules)
     at += digits;
     if (target == &rules->count && *at && strchr(units, *at)) {
         target = &rules->age_ms;
-        if (*at == 'm' && strncmp(at, "min", 3) != 0)
+        if (*at == 'm' && !text_begins_with(at, "min"))
             rules->bare_m = number;
         number *= unit_ms[strchr(units, *at) - units];
-        at += strncmp(at, "min", 3) == 0 ? 3 : 1;
+        at += text_begins_with(at, "min") ? 3 : 1;
     }
     *target = MAX(*target, number);
     return at;

@@ -3,6 +3,7 @@
 
 #include "proto/base/base64.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/base/words.h"
 #include "proto/client/lib/client.h"
 #include "proto/client/lib/ttl.h"
@@ -280,7 +281,7 @@ static bool is_refused_value(enum command command, const struct flag *flag, cons
 {
     if (flag->type == FLAG_NAME)
         return is_flag_of(command, word) || strcmp(word, "--dry-run") == 0;
-    return is_flag_of(COMMAND_NONE, word) || strncmp(word, "--", 2) == 0;
+    return is_flag_of(COMMAND_NONE, word) || text_begins_with(word, "--");
 }
 
 /* Checks the word after a flag that needs a value. The shell leaves out an unset variable, so
@@ -288,7 +289,7 @@ static bool is_refused_value(enum command command, const struct flag *flag, cons
 static bool check_next_word(enum command command, const struct flag *flag, const char *word)
 {
     /* Values such as "--" and "-n" are common in users' data, so they get no warning. */
-    const bool is_long = strncmp(word, "--", 2) == 0 && word[2];
+    const bool is_long = text_begins_with(word, "--") && word[2];
 
     if (flag->type != FLAG_DATA && is_refused_value(command, flag, word)) {
         return complain("--%s needs a value, but '%s' follows it. Is a variable unset? If that is "

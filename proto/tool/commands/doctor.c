@@ -3,6 +3,7 @@
  * doctor: collects the checks of the set-up (node/status/check_table.h) from all members, and joins
  * them into one report. The nodes supply the names and all texts, so a new check needs no change
  * here. */
+#include "proto/base/text.h"
 #include "proto/tool/cli/tool.h"
 
 #include <string.h>
@@ -80,11 +81,6 @@ static void add_to_group(json_t *groups, const char *text, const json_t *named)
     (void)json_array_append(json_object_get(groups, text), json_object_get(named, "name"));
 }
 
-static void append_string(struct buffer *text, const char *string)
-{
-    buffer_append(text, string, strlen(string));
-}
-
 /* Appends "TEXT (at NODE, NODE)" for each group. It leaves out the nodes if a group has `all`. */
 static void word_groups(json_t *groups, size_t all, const char *separator, struct buffer *text)
 {
@@ -93,16 +89,16 @@ static void word_groups(json_t *groups, size_t all, const char *separator, struc
 
     json_object_foreach(groups, words, names)
     {
-        append_string(text, before);
-        append_string(text, words);
+        text_append(text, before);
+        text_append(text, words);
         before = separator;
         if (json_array_size(names) == all || !words[0])
             continue;
         JSON_EACH (name, names) {
-            append_string(text, name_at ? ", " : " (at ");
-            append_string(text, json_string_value(name));
+            text_append(text, name_at ? ", " : " (at ");
+            text_append(text, json_string_value(name));
         }
-        append_string(text, ")");
+        text_append(text, ")");
     }
 }
 
@@ -123,9 +119,9 @@ static void word_difference(const json_t *nodes, const char *check, const char *
     }
     if (json_object_size(groups) < 2)
         return;
-    append_string(text, text->size > 0 ? "; " : "");
-    append_string(text, key);
-    append_string(text, " is ");
+    text_append(text, text->size > 0 ? "; " : "");
+    text_append(text, key);
+    text_append(text, " is ");
     word_groups(groups, 0, " or ", text);
 }
 
@@ -266,11 +262,11 @@ static void print_names(const json_t *checks, enum result result, const char *la
         CLEANUP(buffer_fini) struct buffer text = {0};
 
         JSON_EACH (name, names) {
-            append_string(&text, name_at ? ", " : "");
-            append_string(&text, json_string_value(name));
+            text_append(&text, name_at ? ", " : "");
+            text_append(&text, json_string_value(name));
         }
-        append_string(&text, note[0] ? ": " : "");
-        append_string(&text, note);
+        text_append(&text, note[0] ? ": " : "");
+        text_append(&text, note);
         buffer_append_u8(&text, 0);
         print_field(label, (const char *)text.data);
     }

@@ -2,6 +2,7 @@
  *
  * get, put, del, locate. */
 #include "proto/base/base64.h"
+#include "proto/base/text.h"
 #include "proto/base/value_limit.h"
 #include "proto/client/lib/reply.h"
 #include "proto/tool/cli/tool.h"
@@ -252,7 +253,7 @@ bool tool_read_value(const struct tool *tool, const char *word, struct buffer *v
                           "before; --value - stores a dash, and --file - avoids this warning");
         return read_value(word, value);
     }
-    buffer_append(value, word, strlen(word));
+    text_append(value, word);
     return true;
 }
 

@@ -2,6 +2,7 @@
 #include "proto/tool/io/terminal.h"
 
 #include "proto/base/bytes.h"
+#include "proto/base/text.h"
 #include "proto/io/log_writer.h"
 
 #include <errno.h>
@@ -88,7 +89,7 @@ static void write_escaped(struct output *output, bool last)
         if (!last && left < CHARACTER_SIZE_MAX && at[left - 1] >= 0x80)
             break;
         (void)snprintf(escape, sizeof(escape), "\\x%02x", reader_u8(&text));
-        buffer_append(&shown, escape, strlen(escape));
+        text_append(&shown, escape);
     }
     buffer_consume(&output->pending, output->pending.size - text.rest.size);
     write_all(output, buffer_bytes(&shown));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/load/dialect.h"
 
+#include "proto/base/text.h"
 #include "proto/tool/backup/export/json_values.h"
 #include "proto/tool/load/titles.h"
 
@@ -183,8 +184,7 @@ static bool is_key_name(const struct dialect *dialect, struct bytes cell)
     if (dialect->format == FORMAT_CSV && cell.size > 1 && cell.data[0] == '"' &&
         cell.data[cell.size - 1] == '"')
         cell = bytes_of(cell.data + 1, cell.size - 2);
-    return cell.size == strlen(dialect->key_name) &&
-           strncasecmp((const char *)cell.data, dialect->key_name, cell.size) == 0;
+    return text_is(cell, dialect->key_name);
 }
 
 /* Returns the first row in which the delimiter makes a column of the name that --key gives. The
@@ -298,22 +298,18 @@ static bool check_delimiter(struct lines *lines, const struct dialect *dialect, 
     return false;
 }
 
-static bool begins_with(struct bytes text, const char *prefix)
-{
-    return bytes_begin_with(text, bytes_of_string(prefix));
-}
-
 /* An append-only file of Redis may have no binary bytes, so it is recognised by its first command,
  * SELECT, or by the timestamp that aof-timestamp-enabled puts before that. */
 static bool is_from_redis(struct bytes sample, bool binary)
 {
     const uint8_t *end =
-        begins_with(sample, "#TS:") ? memchr(sample.data, '\n', sample.size) : NULL;
+        bytes_begin_with_text(sample, "#TS:") ? memchr(sample.data, '\n', sample.size) : NULL;
     const size_t start = end ? (size_t)(end + 1 - sample.data) : 0;
 
-    return begins_with(end ? bytes_of(end + 1, sample.size - start) : sample,
-                       "*2\r\n$6\r\nSELECT") ||
-           (binary && (begins_with(sample, "REDIS0") || begins_with(sample, "VALKEY0")));
+    return bytes_begin_with_text(end ? bytes_of(end + 1, sample.size - start) : sample,
+                                 "*2\r\n$6\r\nSELECT") ||
+           (binary &&
+            (bytes_begin_with_text(sample, "REDIS0") || bytes_begin_with_text(sample, "VALKEY0")));
 }
 
 /* Other encodings, such as WINDOWS-1252, would convert UTF-16 without a fault, but to nonsense. */
@@ -392,13 +388,14 @@ static struct bytes behind_comments(struct bytes text)
         struct bytes rest = text;
         const struct bytes line = take_line(&rest);
         const uint8_t *end = text.data + text.size;
-        const uint8_t *close =
-            begins_with(line, "/*") ? memmem(line.data, (size_t)(end - line.data), "*/", 2) : NULL;
+        const uint8_t *close = bytes_begin_with_text(line, "/*")
+                                   ? memmem(line.data, (size_t)(end - line.data), "*/", 2)
+                                   : NULL;
 
         if (close)
             text = bytes_of(close + 2, (size_t)(end - close) - 2);
-        else if (rest.size > 0 &&
-                 (begins_with(line, "#") || begins_with(line, "//") || line_is_fence(line)))
+        else if (rest.size > 0 && (bytes_begin_with_text(line, "#") ||
+                                   bytes_begin_with_text(line, "//") || line_is_fence(line)))
             text = rest;
         else
             return text;

@@ -3,6 +3,7 @@
 
 #include "proto/base/memory.h"
 #include "proto/base/shell_word.h"
+#include "proto/base/text.h"
 #include "proto/base/words.h"
 
 #include <inttypes.h>
@@ -357,7 +358,7 @@ static enum document_result append_value(struct documents *documents, struct col
     if (column->is_number)
         cell = line_trim(cell);
     if (cell.size == 0) {
-        buffer_append(json, "null", strlen("null"));
+        text_append(json, "null");
         return DOCUMENT_MADE;
     }
     if (column->is_number)
@@ -392,7 +393,7 @@ enum document_result documents_convert(struct documents *documents, const struct
             continue;
         if (column->member) {
             buffer_append_u8(json, separator);
-            buffer_append(json, column->member, strlen(column->member));
+            text_append(json, column->member);
             buffer_append_u8(json, ':');
             separator = ',';
             result = append_value(documents, column, cell, line, json);

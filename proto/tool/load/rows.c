@@ -2,6 +2,7 @@
 #include "proto/tool/load/rows.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/base/text_file.h"
 #include "proto/base/value_limit.h"
 
@@ -27,9 +28,7 @@ static void match_column(struct dialect *dialect, struct bytes name, unsigned lo
 {
     const struct bytes wanted = bytes_of_string(dialect->key_name);
 
-    if (bytes_equal(name, wanted) ||
-        (!dialect->column && name.size == wanted.size &&
-         strncasecmp((const char *)name.data, dialect->key_name, name.size) == 0))
+    if (bytes_equal(name, wanted) || (!dialect->column && text_is(name, dialect->key_name)))
         dialect->column = column;
 }
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/load/titles.h"
 
+#include "proto/base/text.h"
+
 #include <ctype.h>
 
 /* Amounts, dates and times count as numbers too. */
@@ -19,8 +21,7 @@ static bool is_number(struct bytes cell)
 static bool is_among(struct bytes cell, const char *const *words, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        if (cell.size == strlen(words[i]) &&
-            strncasecmp((const char *)cell.data, words[i], cell.size) == 0)
+        if (text_is(cell, words[i]))
             return true;
     }
     return false;

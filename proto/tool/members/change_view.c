@@ -3,6 +3,7 @@
  * A change of members as text: its plan, and its part in `shoal status`. */
 #include "proto/tool/members/change_view.h"
 
+#include "proto/base/text.h"
 #include "proto/tool/cli/progress.h"
 #include "proto/tool/cli/tool.h"
 #include "proto/tool/members/region_view.h"
@@ -248,7 +249,7 @@ static void print_obstacles(const json_t *status)
     {
         const char *region = region_away_with(status, name), *text = json_string_value(each);
 
-        if (strncmp(text, away, strlen(away)) == 0)
+        if (text_begins_with(text, away))
             text = away;
         if (!region) {
             printf("  waits for      %s, which %s\n", name, text);

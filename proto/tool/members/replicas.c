@@ -4,6 +4,7 @@
  * and then goes on as `shoal region copies`. */
 #include "proto/tool/members/replicas.h"
 
+#include "proto/base/text.h"
 #include "proto/tool/cli/lines.h"
 
 static const json_t *find_region(const json_t *status, struct bytes name)
@@ -81,7 +82,7 @@ static enum exit_code ask_for_region(const json_t *status, const char *problem)
         const char *name = json_get_string(region, "name");
 
         buffer_append(&names, ", ", names.size > 0 ? 2 : 0);
-        buffer_append(&names, name, strlen(name));
+        text_append(&names, name);
     }
     return tool_complain("%s; name one of these with --region: %.*s", problem, (int)names.size,
                          (const char *)names.data);

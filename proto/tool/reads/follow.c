@@ -3,6 +3,7 @@
  * follow: prints the changes of a bucket as they happen. A script should not have to know about
  * partitions, so any reset becomes one of all keys. */
 #include "proto/base/base64.h"
+#include "proto/base/text.h"
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_follow.h"
 #include "proto/tool/cli/retry.h"
@@ -349,7 +350,7 @@ enum exit_code tool_follow(struct tool *tool)
     code = path ? load_cursor(path, &follower.cursor) : TOOL_OK;
     follower.found_nothing = follower.cursor.size == 0;
     if (tool->arguments.from_now && follower.cursor.size == 0)
-        buffer_append(&follower.cursor, SHOAL_FOLLOW_NOW, strlen(SHOAL_FOLLOW_NOW));
+        text_append(&follower.cursor, SHOAL_FOLLOW_NOW);
     /* Without a time limit, it also waits for a cluster that is down at its start. */
     follower.patience.reached = !tool->arguments.wait_ms.given;
     while (code == TOOL_OK && !(follower.caught_up && wait_left_ms(&follower) == 0))

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/reads/sample.h"
 
+#include "proto/base/text.h"
 #include "proto/model/json_view.h"
 #include "proto/tool/reads/entries.h"
 
@@ -131,7 +132,7 @@ static unsigned types_in(struct bytes object, struct bytes path, bool is_marked)
 
     buffer_append(&text, path.data, path.size);
     if (is_marked)
-        buffer_append(&text, "[]", 2);
+        text_append(&text, "[]");
     if (index_fields_add(&fields, buffer_bytes(&text)))
         return 0;
     terms_of_value(buffer_bytes(&fields), object, &terms);

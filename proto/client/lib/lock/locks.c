@@ -2,6 +2,7 @@
 #include "proto/client/lib/lock/locks.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/client/lib/reply.h"
 #include "proto/client/lib/watch/waits.h"
 
@@ -72,7 +73,7 @@ int locks_add(struct locks *locks, const struct lock_wish *wish, uint64_t entrop
     buffer_append(&lock->bucket, wish->bucket.data, wish->bucket.size);
     buffer_append(&lock->key, wish->key.data, wish->key.size);
     buffer_append(&lock->value, options->holder.data, options->holder.size);
-    buffer_append(&lock->value, unique, strlen(unique));
+    text_append(&lock->value, unique);
     lock->timeout_ms = options->timeout_ms;
     line_up(locks, lock);
     locks->client->pending.locks++;

@@ -7,6 +7,7 @@
  * A client that has used SCRIPT LOAD may not expect NOSCRIPT. So those scripts have a cache of
  * their own, and no number of EVALs pushes them out, as in Valkey. */
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/gateway/redis/script/private.h"
 
 #include <openssl/sha.h>
@@ -129,7 +130,7 @@ static bool read_option(struct redis_command *command, struct bytes option, bool
                                         "allow-cross-slot-keys"};
     const size_t prefix = strlen("flags=");
 
-    if (option.size < prefix || memcmp(option.data, "flags=", prefix) != 0) {
+    if (!bytes_begin_with_text(option, "flags=")) {
         resp_error(&command->answer, "ERR Unknown lua shebang option: %.*s", RESP_SHOWN(option));
         return false;
     }

@@ -3,6 +3,7 @@
 
 #include "proto/base/base64.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -152,7 +153,7 @@ static bool append_plain(const json_t *member, struct buffer *key)
         return false;
     (void)snprintf(digits, sizeof(digits), "%" JSON_INTEGER_FORMAT,
                    json_is_real(member) ? (json_int_t)real : json_integer_value(member));
-    buffer_append(key, digits, strlen(digits));
+    text_append(key, digits);
     return true;
 }
 
@@ -171,7 +172,7 @@ static bool append_binary(const json_t *base64, const json_t *subtype, struct bu
 
         (void)snprintf(text, sizeof(text), "%s%02x", i >= 4 && i <= 10 && i % 2 == 0 ? "-" : "",
                        bytes.data[i]);
-        buffer_append(key, text, strlen(text));
+        text_append(key, text);
     }
     return true;
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/backup/export/json_values.h"
 
+#include "proto/base/text.h"
+
 #include <ctype.h>
 
 /* A number with no more digits than these always fits into an integer or a double. */
@@ -67,7 +69,7 @@ bool json_values_recognise(struct bytes text)
         if (nesting_take(&nesting, line.data[i]) && line.data[i] == ';')
             return false;
     }
-    return strncmp(head, "{\"", 2) == 0 || strcmp(head, "[{\"") == 0;
+    return text_begins_with(head, "{\"") || strcmp(head, "[{\"") == 0;
 }
 
 bool json_values_span_lines(struct bytes sample)

@@ -3,6 +3,7 @@
 
 #include "proto/base/map.h"
 #include "proto/base/memory.h"
+#include "proto/base/text.h"
 #include "proto/tool/backup/files/catalog.h"
 #include "proto/tool/backup/files/damage.h"
 #include "proto/tool/io/directory.h"
@@ -394,8 +395,7 @@ struct sweep {
 
 bool dir_names_removed_list(const char *name)
 {
-    return strcmp(name, DIR_REMOVED) == 0 ||
-           strncmp(name, DIR_REMOVED ".", strlen(DIR_REMOVED ".")) == 0;
+    return strcmp(name, DIR_REMOVED) == 0 || text_begins_with(name, DIR_REMOVED ".");
 }
 
 static void open_removed_list(void *context, const char *name)
@@ -695,8 +695,8 @@ static bool is_meant_as_remote(const struct backup_dir *dir)
     struct path path;
     uint64_t size;
 
-    return (strncmp(name, "rsync:", 6) == 0 || strncmp(name, "rclone:", 7) == 0 ||
-            strncmp(mark, ":/", 2) == 0) &&
+    return (text_begins_with(name, "rsync:") || text_begins_with(name, "rclone:") ||
+            text_begins_with(mark, ":/")) &&
            file_size(dir_path(dir, MANIFESTS, NULL, &path), &size) == -ENOENT;
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "proto/gateway/text.h"
+#include "proto/base/text.h"
 
 #include <ctype.h>
 #include <stdckdint.h>
