@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/base/lookalike.h"
 
+#include "proto/base/utf8.h"
+
+#include <string.h>
+
 static const char *lookalike_name(unsigned code)
 {
     static const char quote[] = "a typographic quote", no_break[] = "a no-break space",
@@ -42,21 +46,14 @@ static const char *lookalike_name(unsigned code)
     return NULL;
 }
 
-/* All lookalikes take two or three bytes in UTF-8. */
 struct lookalike lookalike_find(const char *text)
 {
-    for (const uint8_t *at = (const uint8_t *)text; *at; at++) {
-        struct lookalike found = {
-            .at = (const char *)at, .size = *at < 0xe0 ? 2 : 3, .code = *at & 0x1fU};
-        unsigned taken = 1;
+    for (const char *at = text; *at; at++) {
+        const struct utf8_character next = utf8_decode((const uint8_t *)at, strnlen(at, 4));
+        const char *name = next.size > 1 ? lookalike_name(next.code) : NULL;
 
-        if (*at < 0xc2 || *at > 0xef)
-            continue;
-        for (; taken < found.size && (at[taken] & 0xc0) == 0x80; taken++)
-            found.code = found.code << 6 | (at[taken] & 0x3fU);
-        found.name = lookalike_name(found.code);
-        if (taken == found.size && found.name)
-            return found;
+        if (name)
+            return (struct lookalike){.at = at, .size = next.size, .code = next.code, .name = name};
     }
     return (struct lookalike){0};
 }

@@ -2,6 +2,7 @@
 #include "node/control/command_rpc.h"
 
 #include "node/base/lookalike.h"
+#include "proto/base/utf8.h"
 #include "proto/wire/rpc_options.h"
 
 enum { HOLD_MS_MAX = 7 * 24 * 3600 * 1000 };

@@ -2,6 +2,7 @@
 #include "node/listing/no_index.h"
 
 #include "proto/base/text.h"
+#include "proto/base/utf8.h"
 #include "proto/base/words.h"
 #include "proto/wire/rpc_options.h"
 

@@ -6,6 +6,7 @@
 #include "node/listing/query_text.h"
 #include "proto/base/memory.h"
 #include "proto/base/text.h"
+#include "proto/base/utf8.h"
 #include "proto/msgpack/write.h"
 #include "proto/wire/rpc_options.h"
 

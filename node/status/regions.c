@@ -2,6 +2,7 @@
  *
  * The regions as this node sees them, for `status` and the metrics. */
 #include "node/status/status.h"
+#include "proto/base/utf8.h"
 
 const char *regions_own_name(const struct node *node)
 {

@@ -218,16 +218,6 @@ static inline uint64_t reader_u64(struct reader *reader)
  * `ret_text` is unchanged. */
 void reader_sized_text(struct reader *reader, char *ret_text, size_t size_max);
 
-/* Returns the size in bytes of the first character, or 0 if that is a control character or invalid
- * UTF-8. `size` must be above 0. */
-size_t text_character_size(const uint8_t *text, size_t size);
-
-/* Whether the text is UTF-8 without control characters, and therefore safe to display. */
-bool text_is_readable(const char *text);
-
-/* Replaces each byte of a control character or of invalid UTF-8 with '?'. */
-void text_make_readable(char *text, size_t size);
-
 /* Copies the bytes to *at, moves that on, and returns the copy. */
 static inline struct bytes bytes_copy_to(uint8_t **at, struct bytes bytes)
 {

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/model/index_fields.h"
 
+#include "proto/base/utf8.h"
+
 static const char mark[] = "[]";
 enum { MARK_SIZE = sizeof(mark) - 1 };
 

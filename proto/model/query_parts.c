@@ -2,6 +2,7 @@
 #include "proto/model/query_parts.h"
 
 #include "proto/base/text.h"
+#include "proto/base/utf8.h"
 #include "proto/wire/rpc.h"
 
 #include <stdio.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/msgpack/write.h"
 
+#include "proto/base/utf8.h"
+
 /* The builds for tests check the count of each struct map_writer. */
 #ifndef __OPTIMIZE__
 #define RECOUNTS_MAPS

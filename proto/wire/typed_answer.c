@@ -3,6 +3,7 @@
 
 #include "proto/base/bits.h"
 #include "proto/base/memory.h"
+#include "proto/base/utf8.h"
 
 #include <inttypes.h>
 #include <stdio.h>

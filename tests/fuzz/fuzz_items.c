@@ -2,6 +2,7 @@
  *
  * The JSON of a commit or a snapshot, as the gateway and the tool read it. It is refused with a
  * readable message, or libshoal sends items that mean the same to a node, with every condition. */
+#include "proto/base/utf8.h"
 #include "proto/client/lib/transactions/requests.h"
 #include "proto/gateway/http/items.h"
 #include "proto/msgpack/read.h"

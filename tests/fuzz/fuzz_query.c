@@ -3,6 +3,7 @@
  * What a client sends for a query. The input's first line is the cursor, and the rest is the option
  * `query`. It is refused with a readable message, or gives a range that lies before the remarks. */
 #include "node/listing/query.h"
+#include "proto/base/utf8.h"
 
 #include <stdlib.h>
 

@@ -5,6 +5,7 @@
 #include "proto/base/bits.h"
 #include "proto/base/memory.h"
 #include "proto/base/text.h"
+#include "proto/base/utf8.h"
 #include "proto/wire/rpc_options.h"
 
 #include <inttypes.h>

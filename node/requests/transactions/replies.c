@@ -4,6 +4,7 @@
  * answered from here, as soon as the outcome is known. */
 #include "node/requests/registers/proposer.h"
 #include "node/requests/transactions/private.h"
+#include "proto/base/utf8.h"
 #include "proto/msgpack/read.h"
 
 enum { CLEANUP_MS = 2000 }; /* the least timeout of a step for which no client waits */

@@ -3,6 +3,7 @@
  * Writes answers, and turns failures into statuses. */
 #include "proto/base/base64.h"
 #include "proto/base/text.h"
+#include "proto/base/utf8.h"
 #include "proto/client/lib/answers/wanted.h"
 #include "proto/client/lib/reply.h"
 #include "proto/gateway/http/http.h"

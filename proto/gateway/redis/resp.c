@@ -2,6 +2,7 @@
 #include "proto/gateway/redis/resp.h"
 
 #include "proto/base/text.h"
+#include "proto/base/utf8.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -2,6 +2,7 @@
 #include "proto/tool/backup/report.h"
 
 #include "proto/base/memory.h"
+#include "proto/base/utf8.h"
 #include "proto/tool/backup/files/generation.h"
 #include "proto/tool/backup/import/jobs.h"
 #include "proto/tool/io/terminal.h"

@@ -2,6 +2,7 @@
  *
  * top: asks every loop of every member, and joins their rankings. */
 #include "proto/base/base64.h"
+#include "proto/base/utf8.h"
 #include "proto/tool/cli/tool.h"
 
 enum { ROWS_MAX = 20, TIMEOUT_MS = 2000 };

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * commit and snapshot. Their files have the same JSON as the gateway's requests. */
+#include "proto/base/utf8.h"
 #include "proto/client/lib/transactions/requests.h"
 #include "proto/client/lib/ttl.h"
 #include "proto/gateway/gateway.h"

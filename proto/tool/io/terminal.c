@@ -3,6 +3,7 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/text.h"
+#include "proto/base/utf8.h"
 #include "proto/io/log_writer.h"
 
 #include <errno.h>

@@ -4,6 +4,7 @@
 #include "proto/base/memory.h"
 #include "proto/base/shell_word.h"
 #include "proto/base/text.h"
+#include "proto/base/utf8.h"
 #include "proto/base/words.h"
 
 #include <inttypes.h>

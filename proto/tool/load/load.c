@@ -6,6 +6,7 @@
  * row of each key in a batch is written, and a batch is finished before the next one begins.
  * Puts that may succeed later are repeated at the end of their batch. */
 #include "proto/base/memory.h"
+#include "proto/base/utf8.h"
 #include "proto/base/value_limit.h"
 #include "proto/tool/cli/audit.h"
 #include "proto/tool/cli/progress.h"

@@ -3,7 +3,6 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
-#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -138,34 +137,6 @@ static void test_a_reader_gives_views_into_its_input(void **state)
     assert_true(reader.failed);
 }
 
-static void test_only_characters_that_can_be_shown_stay(void **state)
-{
-    static const struct {
-        const char *text, *shown;
-    } cases[] = {
-        {"", ""},
-        {"caf\xc3\xa9 \xe2\x82\xac \xf0\x9f\x90\x9f \xc2\xa0", NULL},
-        {"\xed\x9f\xbf \xee\x80\x80 \xf4\x8f\xbf\xbf", NULL},
-        {"caf\xe9", "caf?"},
-        {"a\x1b\n\x7f", "a???"},
-        {"\xc2\x9f", "??"},                                        /* a control character too */
-        {"\xc1\xbf \xe0\x9f\xbf \xf0\x8f\xbf\xbf", "?? ??? ????"}, /* longer than needed */
-        {"\xed\xa0\x80 \xf4\x90\x80\x80 \xf8", "??? ???? ?"},
-        {"\xe2\x82", "??"},
-        {"\xe2\xc3\xa9", "?\xc3\xa9"},
-    };
-
-    (void)state;
-    for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
-        char text[32];
-
-        (void)snprintf(text, sizeof(text), "%s", cases[i].text);
-        text_make_readable(text, strlen(text));
-        assert_string_equal(text, cases[i].shown ? cases[i].shown : cases[i].text);
-        assert_int_equal(text_is_readable(cases[i].text), strcmp(text, cases[i].text) == 0);
-    }
-}
-
 /* Their arguments may read a clock or consume input. */
 static void test_min_and_max_evaluate_each_argument_once(void **state)
 {
@@ -192,7 +163,6 @@ int main(void)
         cmocka_unit_test(test_integers_are_little_endian),
         cmocka_unit_test(test_a_reader_fails_at_the_end_and_stays_failed),
         cmocka_unit_test(test_a_reader_gives_views_into_its_input),
-        cmocka_unit_test(test_only_characters_that_can_be_shown_stay),
         cmocka_unit_test(test_min_and_max_evaluate_each_argument_once),
     };
 

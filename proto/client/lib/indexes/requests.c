@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/indexes/requests.h"
 
+#include "proto/base/utf8.h"
 #include "proto/client/lib/reply.h"
 #include "proto/client/lib/sized.h"
 #include "proto/msgpack/write.h"
@@ -24,16 +25,6 @@ static bool views_are_valid(const struct shoal_bytes *views, size_t count)
     return true;
 }
 
-/* Returns the size of the first character, or 0 if it is not UTF-8. */
-static size_t character_size(const uint8_t *text, size_t size)
-{
-    if (text[0] < 0x80)
-        return 1;
-    if (text[0] == 0xc2 && size > 1 && (text[1] & 0xc0) == 0x80)
-        return 2; /* text_character_size refuses some of these as control characters */
-    return text_character_size(text, size);
-}
-
 /* Appends the text as a JSON string. Returns false if it is not UTF-8, or too long for a query. It
  * also refuses NULL, which an unset variable gives: as a prefix, that would match all strings. */
 static bool append_string(struct buffer *json, struct shoal_bytes string)
@@ -49,7 +40,7 @@ static bool append_string(struct buffer *json, struct shoal_bytes string)
         const uint8_t byte = text[at];
         const char escape[] = {'\\', 'u', '0', '0', digits[byte >> 4], digits[byte & 15]};
 
-        size = character_size(text + at, string.size - at);
+        size = utf8_decode(text + at, string.size - at).size;
         if (size == 0)
             return false;
         if (byte < ' ' || byte == '"' || byte == '\\')

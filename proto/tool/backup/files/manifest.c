@@ -2,6 +2,7 @@
 #include "proto/tool/backup/files/manifest.h"
 
 #include "proto/base/bits.h"
+#include "proto/base/utf8.h"
 #include "proto/model/register.h"
 
 void backup_name_set(struct backup_name *name, struct bytes bytes)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/base/memory.h"
+#include "proto/base/utf8.h"
 #include "proto/model/register_state.h"
 #include "proto/tool/backup/import/job.h"
 #include "proto/tool/io/terminal.h"

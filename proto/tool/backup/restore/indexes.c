@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/backup/restore/indexes.h"
 
+#include "proto/base/utf8.h"
 #include "proto/tool/backup/declarations.h"
 #include "proto/tool/backup/import/jobs.h"
 #include "proto/tool/io/interrupt.h"
