@@ -2,6 +2,7 @@
 #include "proto/crypto/identity.h"
 
 #include "proto/base/hash.h"
+#include "proto/base/hex.h"
 #include "proto/base/text.h"
 #include "proto/base/text_file.h"
 
@@ -40,27 +41,6 @@ void identity_adopt(struct identity *identity, uint64_t node_id)
     assert(node_id != 0);
     identity->node_id = node_id;
     identity->adopted = true;
-}
-
-void hex_append(struct buffer *buffer, struct bytes bytes)
-{
-    static const char digits[] = "0123456789abcdef";
-
-    for (size_t i = 0; i < bytes.size; i++) {
-        buffer_append(buffer, &digits[bytes.data[i] >> 4], 1);
-        buffer_append(buffer, &digits[bytes.data[i] & 15], 1);
-    }
-}
-
-bool hex_decode(struct bytes text, uint8_t *ret_bytes, size_t size)
-{
-    size_t decoded = 0;
-
-    if (text.size != 2 * size)
-        return false;
-    return sodium_hex2bin(ret_bytes, size, (const char *)text.data, text.size, NULL, &decoded,
-                          NULL) == 0 &&
-           decoded == size;
 }
 
 static void append_number(struct buffer *buffer, const char *label, uint64_t number)

@@ -41,7 +41,3 @@ void identity_encode(const struct identity *identity, struct buffer *buffer);
 /* Parses the text of an identity file. Returns IDENTITY_E_INVALID if the text is damaged or has
  * another format. */
 MUST_CHECK int identity_decode(struct bytes text, struct identity *ret_identity);
-
-void hex_append(struct buffer *buffer, struct bytes bytes);
-/* Returns false unless `text` is exactly 2 * `size` hexadecimal digits, in upper or lower case. */
-MUST_CHECK bool hex_decode(struct bytes text, uint8_t *ret_bytes, size_t size);

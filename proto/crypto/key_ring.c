@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/crypto/key_ring.h"
 
+#include "proto/base/hex.h"
 #include "proto/base/text.h"
 #include "proto/base/text_file.h"
 #include "proto/crypto/identity.h"

@@ -2,6 +2,7 @@
 #include "proto/wire/auth.h"
 
 #include "proto/base/bits.h"
+#include "proto/base/hex.h"
 #include "proto/base/memory.h"
 #include "proto/base/text.h"
 #include "proto/base/text_file.h"

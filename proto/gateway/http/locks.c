@@ -5,6 +5,7 @@
  * any gateway recognises the holder. The gateway keeps nothing between requests, so the holder must
  * renew the lock itself. */
 #include "proto/base/hash.h"
+#include "proto/base/hex.h"
 #include "proto/base/memory.h"
 #include "proto/gateway/driver.h"
 #include "proto/gateway/http/http.h"
@@ -207,7 +208,7 @@ void http_lock(struct http_request *request)
         draw_lease(request, lease);
     else if (options->lease.size > 0)
         memcpy(lease, options->lease.data, options->lease.size);
-    if (strspn(lease, "0123456789abcdef") != LEASE_SIZE)
+    if (strspn(lease, HEX_DIGITS) != LEASE_SIZE)
         HTTP_BAD(request, "this request needs ?lease=, as the POST of this lock returned it");
     else if (!acquires &&
              (http_has_option(request, "wait_ms") || http_has_option(request, "holder")))

@@ -4,6 +4,7 @@
  * accept is refused, since a condition or quorum that is silently ignored can lose data. */
 #include "proto/base/base64.h"
 #include "proto/base/bits.h"
+#include "proto/base/hex.h"
 #include "proto/client/lib/ttl.h"
 #include "proto/client/lib/wire/numbers.h"
 #include "proto/client/shoal.h"
@@ -116,8 +117,7 @@ static bool unescape(struct http_request *request, struct bytes *text, bool plus
         uint8_t byte = plus_is_space && to[i] == '+' ? ' ' : to[i];
 
         if (byte == '%') {
-            if (i + 2 >= text->size ||
-                sodium_hex2bin(&byte, 1, (const char *)to + i + 1, 2, NULL, NULL, NULL) != 0)
+            if (i + 2 >= text->size || !hex_decode(bytes_of(to + i + 1, 2), &byte, 1))
                 return HTTP_BAD(request, "a %% in a URL begins two hexadecimal digits; write %%25");
             i += 2;
         }

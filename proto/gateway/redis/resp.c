@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/gateway/redis/resp.h"
 
+#include "proto/base/hex.h"
 #include "proto/base/text.h"
 #include "proto/base/utf8.h"
 
@@ -27,7 +28,7 @@ static uint8_t unescape(struct reader *line)
 
     if (escaped == 'x' && line->rest.size >= 2 && isxdigit(next[0]) && isxdigit(next[1])) {
         (void)reader_u16(line);
-        return (uint8_t)strtol((char[]){(char)next[0], (char)next[1], '\0'}, NULL, 16);
+        return (uint8_t)(hex_value(next[0]) << 4 | hex_value(next[1]));
     }
     return letter ? (uint8_t)meanings[letter - letters] : escaped;
 }

@@ -2,6 +2,7 @@
  *
  * What a node lets clients do that have shown a token, another, or none. */
 #include "node/machine.h"
+#include "proto/base/hex.h"
 #include "proto/crypto/identity.h"
 #include "proto/msgpack/tree.h"
 #include "proto/wire/auth.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/base/hash.h"
+#include "proto/base/hex.h"
 #include "proto/crypto/identity.h"
 #include "proto/wire/auth.h"
 

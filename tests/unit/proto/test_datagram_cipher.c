@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "gossip/gossip.h"
+#include "proto/base/hex.h"
 #include "proto/crypto/datagram_cipher.h"
 #include "proto/crypto/identity.h"
 

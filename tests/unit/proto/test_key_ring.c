@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "proto/base/hex.h"
 #include "proto/crypto/identity.h"
 #include "proto/crypto/key_ring.h"
 

@@ -2,6 +2,7 @@
  *
  * proto/vectors/noise.json: public test vectors of Noise, whole exchanges with given keys. */
 #include "proto/base/hash.h"
+#include "proto/base/hex.h"
 #include "proto/crypto/identity.h"
 #include "proto/crypto/noise.h"
 

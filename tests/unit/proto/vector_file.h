@@ -4,6 +4,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
+#include "proto/base/hex.h"
 #include "proto/crypto/identity.h"
 
 #include <ctype.h>

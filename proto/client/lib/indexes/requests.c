@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/client/lib/indexes/requests.h"
 
+#include "proto/base/hex.h"
 #include "proto/base/utf8.h"
 #include "proto/client/lib/reply.h"
 #include "proto/client/lib/sized.h"
@@ -29,7 +30,6 @@ static bool views_are_valid(const struct shoal_bytes *views, size_t count)
  * also refuses NULL, which an unset variable gives: as a prefix, that would match all strings. */
 static bool append_string(struct buffer *json, struct shoal_bytes string)
 {
-    static const char digits[] = "0123456789abcdef";
     const uint8_t *text = string.data;
 
     if (!text || text == shoal_unset_text().data || json->size > SHOAL_QUERY_SIZE_MAX ||
@@ -38,7 +38,7 @@ static bool append_string(struct buffer *json, struct shoal_bytes string)
     buffer_append_u8(json, '"');
     for (size_t at = 0, size; at < string.size; at += size) {
         const uint8_t byte = text[at];
-        const char escape[] = {'\\', 'u', '0', '0', digits[byte >> 4], digits[byte & 15]};
+        const char escape[] = {'\\', 'u', '0', '0', HEX_DIGITS[byte >> 4], HEX_DIGITS[byte & 15]};
 
         size = utf8_decode(text + at, string.size - at).size;
         if (size == 0)

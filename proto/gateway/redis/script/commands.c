@@ -12,6 +12,8 @@
 
 #include <openssl/sha.h>
 
+#include <sodium.h>
+
 enum { CACHE_SIZE_MAX = 2 << 20, CACHE_COUNT_MAX = 1024 };
 
 struct cached_script {
@@ -29,9 +31,7 @@ void script_sha(struct bytes text, char ret_sha[static SCRIPT_SHA_SIZE + 1])
     uint8_t digest[SHA_DIGEST_LENGTH] = {0};
 
     (void)SHA1(text.data, text.size, digest);
-    for (unsigned i = 0; i < SCRIPT_SHA_SIZE; i++)
-        ret_sha[i] = "0123456789abcdef"[digest[i / 2] >> (i % 2 ? 0 : 4) & 15];
-    ret_sha[SCRIPT_SHA_SIZE] = '\0';
+    (void)sodium_bin2hex(ret_sha, SCRIPT_SHA_SIZE + 1, digest, sizeof(digest));
 }
 
 /* --- the cache --- */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/tool/backup/files/dir.h"
 
+#include "proto/base/hex.h"
 #include "proto/base/map.h"
 #include "proto/base/memory.h"
 #include "proto/base/text.h"
@@ -100,8 +101,8 @@ static const char *name_of_id(const uint8_t *id, enum stream_kind kind, char nam
 /* Returns false if the name does not have the form that name_of_id gives. */
 static bool id_of_name(const char *name, uint8_t ret_id[static STREAM_ID_SIZE])
 {
-    if (strspn(name, "0123456789abcdef") != HEX_SIZE ||
-        sodium_hex2bin(ret_id, STREAM_ID_SIZE, name, HEX_SIZE, NULL, NULL, NULL) != 0)
+    if (strspn(name, HEX_DIGITS) != HEX_SIZE ||
+        !hex_decode(bytes_of(name, HEX_SIZE), ret_id, STREAM_ID_SIZE))
         return false;
     for (unsigned kind = STREAM_MANIFEST; kind <= STREAM_DATA; kind++)
         if (strcmp(name + HEX_SIZE, suffixes[kind]) == 0)
