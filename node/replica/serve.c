@@ -276,11 +276,10 @@ static void serve_read(void *owner, struct replica_op *op, int outcome,
     peer_op_free(replica, read);
 }
 
-static bool index_answers_join(void *owner, struct replica_op *op)
+static bool index_answers_join(void *, struct replica_op *op)
 {
     const struct peer_op *join = CONTAINER_OF(op, struct peer_op, op);
 
-    (void)owner;
     return join_skips_read(op, join->predecessor, join->object);
 }
 

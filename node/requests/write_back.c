@@ -257,11 +257,8 @@ enum request_next write_back_step(struct requests *requests, struct request *req
     return write_back_go_on(requests, request);
 }
 
-enum request_next write_back_wake(struct requests *requests, struct request *request, bool over,
-                                  bool half)
+enum request_next write_back_wake(struct requests *requests, struct request *request, bool, bool)
 {
-    (void)over;
-    (void)half;
     request_arm(requests, request);
     return write_back_go_on(requests, request);
 }

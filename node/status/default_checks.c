@@ -32,9 +32,8 @@ static bool is_sloppy(struct rpc_options options, unsigned copies)
            (int32_t)copies;
 }
 
-static bool is_unsynced(struct rpc_options options, unsigned copies)
+static bool is_unsynced(struct rpc_options options, unsigned)
 {
-    (void)copies;
     return options.dw == 0;
 }
 

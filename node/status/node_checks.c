@@ -10,9 +10,8 @@
 /* A day, and an hour more for a nightly backup that takes longer than the one before. */
 enum { BACKUP_OLD_MS = 25 * 3600 * 1000 };
 
-struct check_result check_by_hand(const struct check_view *view)
+struct check_result check_by_hand(const struct check_view *)
 {
-    (void)view;
     return check_result(CHECK_UNSEEN, "no node can see this");
 }
 
@@ -150,9 +149,8 @@ struct check_result check_open_files(const struct check_view *view)
 }
 
 /* A node only reports its values. */
-struct check_result check_same(const struct check_view *view)
+struct check_result check_same(const struct check_view *)
 {
-    (void)view;
     return CHECK_PASSES;
 }
 

@@ -9,9 +9,8 @@
 
 enum { PAGE_SIZE_MAX = 64 << 10 };
 
-__attribute__((weak)) void mem_refused(size_t size)
+__attribute__((weak)) void mem_refused(size_t)
 {
-    (void)size;
     abort();
 }
 

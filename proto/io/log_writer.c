@@ -10,9 +10,8 @@ enum { WRITE_NS_MAX = 50 * 1000 * 1000 };
 
 static _Atomic bool within_line; /* the last write has ended before a newline */
 
-static void on_timer(int number)
+static void on_timer(int)
 {
-    (void)number;
 }
 
 /* poll alone is not enough: a terminal may have room for only a part of the text, and another

@@ -133,11 +133,8 @@ static BIO *read_pem(const char *path, char *ret_error)
 /* Refuses to supply a passphrase. Without this callback, OpenSSL would ask for one on the
  * terminal. */
 /* NOLINTNEXTLINE(readability-non-const-parameter): OpenSSL's signature */
-static int no_password(char *password, int size, int writing, void *ret_asked)
+static int no_password(char *, int, int, void *ret_asked)
 {
-    (void)password;
-    (void)size;
-    (void)writing;
     *(bool *)ret_asked = true;
     return -1;
 }

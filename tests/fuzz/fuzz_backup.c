@@ -14,10 +14,8 @@ static char home[] = "/dev/shm/shoal-fuzz-XXXXXX";
 static struct backup_dir *dir;
 static struct manifest manifest;
 
-static bool is_never_needed(const void *context, uint64_t key)
+static bool is_never_needed(const void *, uint64_t)
 {
-    (void)context;
-    (void)key;
     return false;
 }
 

@@ -12,25 +12,19 @@ uint64_t __wrap_shoal_unix_ms(const struct shoal *shoal);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* The Idempotency-Keys of the corpus stay new. */
-uint64_t __wrap_shoal_unix_ms(const struct shoal *shoal)
+uint64_t __wrap_shoal_unix_ms(const struct shoal *)
 {
-    (void)shoal;
     return UINT64_C(0x01a300000000);
 }
 /* NOLINTEND(*-reserved-identifier,readability-identifier-naming,cert-dcl*) */
 
-static bool open_tenant(struct gateway *gateway, struct gateway_tenant *tenant, const char *token)
+static bool open_tenant(struct gateway *, struct gateway_tenant *, const char *)
 {
-    (void)gateway;
-    (void)tenant;
-    (void)token;
     return true;
 }
 
-static void close_tenant(struct gateway *gateway, struct gateway_tenant *tenant)
+static void close_tenant(struct gateway *, struct gateway_tenant *)
 {
-    (void)gateway;
-    (void)tenant;
 }
 
 static bool flush(struct gateway_connection *connection)
@@ -40,9 +34,8 @@ static bool flush(struct gateway_connection *connection)
     return true;
 }
 
-static void hang_up(struct gateway_connection *connection)
+static void hang_up(struct gateway_connection *)
 {
-    (void)connection;
 }
 
 static void serve(struct bytes input, size_t piece, struct buffer *answers)

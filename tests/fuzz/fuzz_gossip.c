@@ -27,9 +27,8 @@ static void on_send(void *context, const struct address *to, struct bytes datagr
     ++*sent;
 }
 
-static void on_member(void *context, const struct gossip_member *member)
+static void on_member(void *, const struct gossip_member *member)
 {
-    (void)context;
     must(member->payload.size <= GOSSIP_PAYLOAD_SIZE_MAX);
 }
 

@@ -166,15 +166,13 @@ int __wrap_shoal_snapshot_submit(struct shoal *shoal, const struct shoal_snapsho
                                  const uint64_t *id);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-uint64_t __wrap_shoal_unix_ms(const struct shoal *shoal)
+uint64_t __wrap_shoal_unix_ms(const struct shoal *)
 {
-    (void)shoal;
     return NOW_MS;
 }
 
-bool __wrap_shoal_next(struct shoal *shoal, struct shoal_reply *ret_reply)
+bool __wrap_shoal_next(struct shoal *, struct shoal_reply *ret_reply)
 {
-    (void)shoal;
     if (world.first == world.last)
         return false;
     *ret_reply = world.replies[world.first++ % REPLIES_MAX];
@@ -182,13 +180,10 @@ bool __wrap_shoal_next(struct shoal *shoal, struct shoal_reply *ret_reply)
 }
 
 /* Every token is good, and every listing has one key. */
-int __wrap_shoal_submit(struct shoal *shoal, const struct shoal_request *request,
-                        const uint64_t *id)
+int __wrap_shoal_submit(struct shoal *, const struct shoal_request *request, const uint64_t *)
 {
     CLEANUP(buffer_fini) struct buffer result = {0};
 
-    (void)shoal;
-    (void)id;
     pack_map(&result, 3);
     pack_str(&result, "cursor");
     pack_nil(&result);
@@ -202,16 +197,14 @@ int __wrap_shoal_submit(struct shoal *shoal, const struct shoal_request *request
     return answer(request->tag, request->method, NULL, buffer_bytes(&result));
 }
 
-int __wrap_shoal_register_submit(struct shoal *shoal, const struct shoal_register_request *request,
-                                 const uint64_t *id)
+int __wrap_shoal_register_submit(struct shoal *, const struct shoal_register_request *request,
+                                 const uint64_t *)
 {
     CLEANUP(buffer_fini) struct buffer result = {0};
     struct stored *stored = find(request);
     const char *code = refusal(stored, request, 1);
     struct register_outcome outcome;
 
-    (void)shoal;
-    (void)id;
     must(request->options.timeout_ms > 0);
     if (code)
         return answer(request->tag, request->method, code, bytes_of(NULL, 0));
@@ -232,13 +225,11 @@ int __wrap_shoal_register_batch_submit(struct shoal *shoal,
     return __wrap_shoal_register_submit(shoal, request, id);
 }
 
-int __wrap_shoal_commit_submit(struct shoal *shoal, const struct shoal_commit_request *request,
-                               const uint64_t *id)
+int __wrap_shoal_commit_submit(struct shoal *, const struct shoal_commit_request *request,
+                               const uint64_t *)
 {
     CLEANUP(buffer_fini) struct buffer result = {0};
 
-    (void)shoal;
-    (void)id;
     must(request->timeout_ms > 0 && request->op_count > 0);
     for (const struct shoal_op *op = request->ops; op < request->ops + request->op_count; op++) {
         const struct shoal_register_request write = write_of(op);
@@ -258,13 +249,11 @@ int __wrap_shoal_commit_submit(struct shoal *shoal, const struct shoal_commit_re
     return answer(request->tag, SHOAL_REGISTER_COMMIT, NULL, buffer_bytes(&result));
 }
 
-int __wrap_shoal_snapshot_submit(struct shoal *shoal, const struct shoal_snapshot_request *request,
-                                 const uint64_t *id)
+int __wrap_shoal_snapshot_submit(struct shoal *, const struct shoal_snapshot_request *request,
+                                 const uint64_t *)
 {
     CLEANUP(buffer_fini) struct buffer result = {0};
 
-    (void)shoal;
-    (void)id;
     must(request->timeout_ms > 0 && request->name_count > 0);
     pack_map(&result, 1);
     pack_entry_array(&result, "results", (uint32_t)request->name_count);
@@ -283,18 +272,14 @@ int __wrap_shoal_snapshot_submit(struct shoal *shoal, const struct shoal_snapsho
 }
 /* NOLINTEND(*-reserved-identifier,readability-identifier-naming,cert-dcl*) */
 
-static bool open_tenant(struct gateway *gateway, struct gateway_tenant *tenant, const char *token)
+static bool open_tenant(struct gateway *, struct gateway_tenant *tenant, const char *)
 {
-    (void)gateway;
-    (void)token;
     tenant->shoal = NULL;
     return true;
 }
 
-static void close_tenant(struct gateway *gateway, struct gateway_tenant *tenant)
+static void close_tenant(struct gateway *, struct gateway_tenant *)
 {
-    (void)gateway;
-    (void)tenant;
 }
 
 static bool flush(struct gateway_connection *connection)
@@ -304,14 +289,12 @@ static bool flush(struct gateway_connection *connection)
     return true;
 }
 
-static void hang_up(struct gateway_connection *connection)
+static void hang_up(struct gateway_connection *)
 {
-    (void)connection;
 }
 
-static void log_line(const char *line)
+static void log_line(const char *)
 {
-    (void)line;
 }
 
 static uint64_t run_limited(void (*work)(void *context), void *context, uint64_t limit_us)

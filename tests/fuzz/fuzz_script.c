@@ -71,9 +71,8 @@ static void eval(struct redis_session *session, const char *name, struct bytes s
     redis_command_free(command);
 }
 
-static void ignore_line(const char *line)
+static void ignore_line(const char *)
 {
-    (void)line;
 }
 
 static void run_scripts(struct bytes source)

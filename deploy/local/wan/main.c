@@ -134,17 +134,15 @@ static bool do_cut(char **words)
     return true;
 }
 
-static bool do_heal(char **words)
+static bool do_heal(char **)
 {
-    (void)words;
     memset(wan.cut, 0, sizeof(wan.cut));
     traffic_resume(&wan);
     return true;
 }
 
-static bool do_status(char **words)
+static bool do_status(char **)
 {
-    (void)words;
     for (unsigned from = 0; from < wan.region_count; from++) {
         if (wan.cut[from])
             (void)say("cut %s", wan.names[from]);
@@ -156,9 +154,8 @@ static bool do_status(char **words)
 }
 
 /* The ports are free when the answer arrives. */
-static bool do_stop(char **words)
+static bool do_stop(char **)
 {
-    (void)words;
     traffic_fini(&wan);
     ev_break(wan.loop, EVBREAK_ALL);
     return true;
@@ -187,7 +184,7 @@ static bool obey(char *text)
     return false;
 }
 
-static void on_command(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_command(struct ev_loop *, ev_io *watcher, int)
 {
     static char text[TEXT_SIZE];
     struct sockaddr_un sender;
@@ -195,8 +192,6 @@ static void on_command(struct ev_loop *loop, ev_io *watcher, int events)
     const ssize_t got = recvfrom(watcher->fd, text, sizeof(text) - 1, MSG_DONTWAIT,
                                  (struct sockaddr *)&sender, &size);
 
-    (void)loop;
-    (void)events;
     if (got < 0)
         return;
     text[got] = '\0';

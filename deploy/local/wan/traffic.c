@@ -139,7 +139,7 @@ static void run(struct wan *wan, struct flow *flow)
         stream_free(wan, flow->stream);
 }
 
-static void on_source(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_source(struct ev_loop *loop, ev_io *watcher, int)
 {
     struct wan *wan = ev_userdata(loop);
     struct flow *flow = watcher->data;
@@ -149,7 +149,6 @@ static void on_source(struct ev_loop *loop, ev_io *watcher, int events)
     const size_t size = got > 0 ? (size_t)got : 0;
     struct packet *packet;
 
-    (void)events;
     if (got < 0 && errno == EAGAIN)
         return;
     flow->read_s = ev_now(loop);
@@ -162,15 +161,13 @@ static void on_source(struct ev_loop *loop, ev_io *watcher, int events)
     run(wan, flow);
 }
 
-static void on_sink(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_sink(struct ev_loop *loop, ev_io *watcher, int)
 {
-    (void)events;
     run(ev_userdata(loop), watcher->data);
 }
 
-static void on_timer(struct ev_loop *loop, ev_timer *timer, int events)
+static void on_timer(struct ev_loop *loop, ev_timer *timer, int)
 {
-    (void)events;
     run(ev_userdata(loop), timer->data);
 }
 
@@ -211,7 +208,7 @@ static const struct route *route_of(const struct wan *wan, const struct sockaddr
     return NULL;
 }
 
-static void on_listener(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_listener(struct ev_loop *loop, ev_io *watcher, int)
 {
     struct wan *wan = ev_userdata(loop);
     const struct route *to = watcher->data, *from;
@@ -219,7 +216,6 @@ static void on_listener(struct ev_loop *loop, ev_io *watcher, int events)
     socklen_t size = sizeof(sender);
     int fds[2] = {accept4(watcher->fd, (struct sockaddr *)&sender, &size, SOCK_NONBLOCK), -1};
 
-    (void)events;
     if (fds[0] < 0)
         return;
     from = route_of(wan, &sender, true);
@@ -255,12 +251,11 @@ static void forward(struct wan *wan, const struct route *from, const struct rout
                  (const struct sockaddr *)&to->back, sizeof(to->back));
 }
 
-static void on_datagrams_due(struct ev_loop *loop, ev_timer *timer, int events)
+static void on_datagrams_due(struct ev_loop *loop, ev_timer *timer, int)
 {
     struct wan *wan = ev_userdata(loop);
     const struct packet *packet;
 
-    (void)events;
     while ((packet = STAILQ_FIRST(&wan->datagrams)) && packet->due_s <= ev_now(loop)) {
         forward(wan, packet->from, packet->to, bytes_of(packet->data, packet->size));
         drop_first(&wan->datagrams);
@@ -293,9 +288,8 @@ static bool take_datagram(struct wan *wan, const struct route *to)
 }
 
 /* On a busy machine the loop turns rarely. With one datagram a turn, pings would queue up. */
-static void on_datagrams(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_datagrams(struct ev_loop *loop, ev_io *watcher, int)
 {
-    (void)events;
     for (unsigned i = 0; i < DATAGRAMS_AT_ONCE; i++) {
         if (!take_datagram(ev_userdata(loop), watcher->data))
             break;

@@ -180,10 +180,8 @@ static void flush_response(struct admin_connection *connection)
         ev_io_stop(connection->admin->loop, &connection->writer);
 }
 
-static void on_writable(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_writable(struct ev_loop *, ev_io *watcher, int)
 {
-    (void)loop;
-    (void)events;
     flush_response(CONTAINER_OF(watcher, struct admin_connection, writer));
 }
 
@@ -195,10 +193,8 @@ static void show_snapshot(struct admin_connection *connection)
     flush_response(connection);
 }
 
-static void on_snapshot_timeout(struct ev_loop *loop, ev_timer *watcher, int events)
+static void on_snapshot_timeout(struct ev_loop *, ev_timer *watcher, int)
 {
-    (void)loop;
-    (void)events;
     show_snapshot(CONTAINER_OF(watcher, struct admin_connection, patience));
 }
 
@@ -311,13 +307,12 @@ static void take_bytes(struct admin_connection *connection, struct bytes arrived
         take_request(connection, arrived);
 }
 
-static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_readable(struct ev_loop *loop, ev_io *watcher, int)
 {
     struct admin_connection *connection = CONTAINER_OF(watcher, struct admin_connection, reader);
     uint8_t bytes[READ_SIZE];
     ssize_t got = recv(connection->fd, bytes, sizeof(bytes), MSG_DONTWAIT);
 
-    (void)events;
     if (got < 0 && (errno == EAGAIN || errno == EINTR))
         return;
     if (got < 0 || (got == 0 && (connection->finished || !connection->asked)))
@@ -328,10 +323,8 @@ static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
         take_bytes(connection, bytes_of(bytes, (size_t)got));
 }
 
-static void on_deadline(struct ev_loop *loop, ev_timer *watcher, int events)
+static void on_deadline(struct ev_loop *, ev_timer *watcher, int)
 {
-    (void)loop;
-    (void)events;
     close_connection(CONTAINER_OF(watcher, struct admin_connection, deadline));
 }
 

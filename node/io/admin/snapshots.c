@@ -109,12 +109,10 @@ static struct metrics *sum_parts(const struct snapshots *snapshots, struct io_me
     return sum;
 }
 
-static void on_timeline_step(struct ev_loop *loop, ev_timer *watcher, int events)
+static void on_timeline_step(struct ev_loop *, ev_timer *watcher, int)
 {
     struct snapshots *snapshots = CONTAINER_OF(watcher, struct snapshots, timeline_step);
 
-    (void)loop;
-    (void)events;
     snapshots->timeline_awaits = ask(&snapshots->source, 0);
 }
 
@@ -206,12 +204,11 @@ static void extend_timeline(struct snapshots *snapshots, struct ev_loop *loop)
     timer_start(loop, &snapshots->timeline_step, (double)TIMELINE_STEP_MS / 1e3);
 }
 
-static void on_snapshot_taken(struct ev_loop *loop, ev_async *watcher, int events)
+static void on_snapshot_taken(struct ev_loop *loop, ev_async *watcher, int)
 {
     struct snapshots *snapshots = CONTAINER_OF(watcher, struct snapshots, told);
     uint64_t all = UINT64_MAX;
 
-    (void)events;
     for (unsigned i = 0; i < snapshots->count; i++)
         all = MIN(all, __atomic_load_n(&snapshots->parts[i]->given, __ATOMIC_ACQUIRE));
     if (snapshots->timeline_awaits > 0 && snapshots->timeline_awaits <= all)

@@ -28,12 +28,11 @@ static bool drops_spares(const struct inspect_job *inspection)
     return inspection->last_segment == UINT64_MAX;
 }
 
-static int judge_old_store(const struct inspect_job *inspection, const char *name)
+static int judge_old_store(const struct inspect_job *, const char *name)
 {
     static const char *const prefixes[] = {STORE_ASIDE_PREFIX, STORE_GIVEN_UP_PREFIX,
                                            STORE_DELETED_PREFIX, "copy."};
 
-    (void)inspection;
     for (size_t i = 0; i < ARRAY_SIZE(prefixes); i++) {
         if (text_begins_with(name, prefixes[i]))
             return EEXIST;

@@ -50,10 +50,8 @@ static int each_file(int directory, int (*visit)(int directory, const char *name
     return r;
 }
 
-static int find_data(int directory, const char *name, int to)
+static int find_data(int, const char *name, int)
 {
-    (void)directory;
-    (void)to;
     return holds_data(name);
 }
 

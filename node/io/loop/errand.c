@@ -22,11 +22,10 @@ static void *work(void *argument)
     return NULL;
 }
 
-static void on_wake(struct ev_loop *loop, ev_async *watcher, int events)
+static void on_wake(struct ev_loop *loop, ev_async *watcher, int)
 {
     struct errand *errand = CONTAINER_OF(watcher, struct errand, wake);
 
-    (void)events;
     mutex_lock(&mutex);
     assert(!errand->running);
     mutex_unlock(&mutex);

@@ -24,13 +24,11 @@ static struct mail *take_all(struct mailbox *mailbox)
     return first;
 }
 
-static void on_wake(struct ev_loop *loop, ev_async *watcher, int events)
+static void on_wake(struct ev_loop *, ev_async *watcher, int)
 {
     struct mailbox *mailbox = CONTAINER_OF(watcher, struct mailbox, wake);
     struct mail *mail = take_all(mailbox);
 
-    (void)loop;
-    (void)events;
     while (mail) {
         struct mail *next = mail->next;
 

@@ -70,13 +70,11 @@ static void log_hung_loop(unsigned loop)
 /* Detects a loop that hangs, for example in a write. That loop cannot report it, and gossip would
  * go on calling the node healthy. The function counts its own calls instead of seconds, so that a
  * pause of the whole process does not look like a hang. */
-static void on_hang_check(struct ev_loop *ev, ev_timer *timer, int events)
+static void on_hang_check(struct ev_loop *, ev_timer *timer, int)
 {
     struct threads *threads = CONTAINER_OF(timer, struct threads, hang_check);
     bool hangs = false;
 
-    (void)ev;
-    (void)events;
     for (unsigned i = 0; i < threads->count; i++) {
         struct thread *thread = threads->all[i];
         const uint64_t turned_us = loop_last_turn_us(&thread->loop);

@@ -79,10 +79,8 @@ static void collect(struct worker *worker)
         job->done(job);
 }
 
-static void on_wake(struct ev_loop *loop, ev_async *watcher, int events)
+static void on_wake(struct ev_loop *, ev_async *watcher, int)
 {
-    (void)loop;
-    (void)events;
     collect(CONTAINER_OF(watcher, struct worker, wake));
 }
 

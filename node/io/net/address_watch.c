@@ -87,9 +87,8 @@ static void decide(struct errand *errand)
                    (struct event){.kind = EVENT_ADDRESS_CHANGED, .address = own->next});
 }
 
-static void on_again(struct ev_loop *loop, ev_timer *timer, int events)
+static void on_again(struct ev_loop *loop, ev_timer *timer, int)
 {
-    (void)events;
     if (errand_start(&CONTAINER_OF(timer, struct address_watch, again)->look) < 0)
         timer_start(loop, timer, LOOK_S);
 }

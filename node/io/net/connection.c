@@ -232,12 +232,10 @@ static void on_half_close(struct connection *connection)
     connection->set->type->on_finished(connection);
 }
 
-static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_readable(struct ev_loop *, ev_io *watcher, int)
 {
     struct connection *connection = CONTAINER_OF(watcher, struct connection, reader);
 
-    (void)loop;
-    (void)events;
     transfer_queue_add_reader(connection->set->transfers, connection);
 }
 
@@ -345,12 +343,10 @@ static void on_dialled(struct connection *connection)
     connection->set->type->on_dialled(connection);
 }
 
-static void on_writable(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_writable(struct ev_loop *, ev_io *watcher, int)
 {
     struct connection *connection = CONTAINER_OF(watcher, struct connection, writer);
 
-    (void)loop;
-    (void)events;
     if (connection->state == CONNECTION_DIALLING)
         on_dialled(connection);
     else

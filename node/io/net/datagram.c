@@ -171,13 +171,11 @@ static bool receive_one(struct datagram *datagram)
     return true;
 }
 
-static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_readable(struct ev_loop *, ev_io *watcher, int)
 {
     struct datagram *datagram = CONTAINER_OF(watcher, struct datagram, reader);
     unsigned received = 0;
 
-    (void)loop;
-    (void)events;
     while (received < DATAGRAMS_PER_TURN && receive_one(datagram))
         received++;
 }

@@ -43,22 +43,19 @@ static bool accept_one(struct listener *listener)
     return false; /* otherwise the backlog is empty */
 }
 
-static void on_ready(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_ready(struct ev_loop *, ev_io *watcher, int)
 {
     struct listener *listener = CONTAINER_OF(watcher, struct listener, ready);
     unsigned accepted = 0;
 
-    (void)loop;
-    (void)events;
     while (accepted < ACCEPTS_PER_TURN && accept_one(listener))
         accepted++;
 }
 
-static void on_rested(struct ev_loop *loop, ev_timer *watcher, int events)
+static void on_rested(struct ev_loop *loop, ev_timer *watcher, int)
 {
     struct listener *listener = CONTAINER_OF(watcher, struct listener, rest);
 
-    (void)events;
     ev_io_start(loop, &listener->ready);
 }
 

@@ -10,19 +10,14 @@ enum { SEND_FLAGS = MSG_NOSIGNAL | MSG_DONTWAIT };
 
 #ifdef SHOAL_WITHOUT_LIBURING
 /* No ring can be made, so this is never called. */
-static unsigned transfer_with_ring(struct io_uring *ring, enum transfer_direction direction,
-                                   struct transfer *transfers, unsigned count)
+static unsigned transfer_with_ring(struct io_uring *, enum transfer_direction, struct transfer *,
+                                   unsigned)
 {
-    (void)ring;
-    (void)direction;
-    (void)transfers;
-    (void)count;
     return 0;
 }
 
-int transfer_ring_new(struct io_uring **ret_ring)
+int transfer_ring_new(struct io_uring **)
 {
-    (void)ret_ring;
     return -ENOPKG;
 }
 

@@ -67,10 +67,8 @@ static void receive(struct transfer_queue *queue)
     queue->readers.count = 0;
 }
 
-static void on_receive(struct ev_loop *loop, ev_check *watcher, int events)
+static void on_receive(struct ev_loop *, ev_check *watcher, int)
 {
-    (void)loop;
-    (void)events;
     receive(CONTAINER_OF(watcher, struct transfer_queue, receive));
 }
 

@@ -215,11 +215,10 @@ static void forget_passes(struct setup_facts *facts)
                           check_result(CHECK_UNSEEN, "the node cannot look at its files"));
 }
 
-static void on_again(struct ev_loop *loop, ev_timer *timer, int events)
+static void on_again(struct ev_loop *loop, ev_timer *timer, int)
 {
     struct setup_watch *watch = CONTAINER_OF(timer, struct setup_watch, again);
 
-    (void)events;
     timer_start(loop, timer, LOOK_S);
     if (!errand_is_under_way(&watch->look)) {
         (void)renew_tallies(watch);

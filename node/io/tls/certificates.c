@@ -205,15 +205,13 @@ int certificates_reload(struct certificates *certificates, char ret_error[static
     return reload(certificates, false, ret_error);
 }
 
-static void on_watch(struct ev_loop *loop, ev_timer *watcher, int events)
+static void on_watch(struct ev_loop *, ev_timer *watcher, int)
 {
     struct certificates *certificates = CONTAINER_OF(watcher, struct certificates, watch);
     const enum tls_due due = tls_served_watch(&certificates->served, now_s());
     const unsigned key_mode = read_key_mode(certificates->config);
     char error[NODE_ERROR_SIZE];
 
-    (void)loop;
-    (void)events;
     mutex_lock(&certificates->mutex);
     certificates->key_mode = key_mode;
     mutex_unlock(&certificates->mutex);

@@ -9,14 +9,12 @@ enum {
     REST_MS = 500, /* the pause after a search of the whole index */
 };
 
-static void add_name(void *owner, struct replica_op *op, int outcome,
-                     const struct store_record *found)
+static void add_name(void *owner, struct replica_op *op, int outcome, const struct store_record *)
 {
     struct replica *replica = owner;
     struct damaged_names *names = &replica->damage.names;
     struct damaged_name *name = &names->at[names->count];
 
-    (void)found;
     assert(names->reading && names->count < DAMAGED_NAMES_MAX);
     names->reading = false;
     if (outcome != STORE_E_UNREADABLE)

@@ -17,13 +17,12 @@ static struct bytes searched_bucket(const struct replica *replica)
 }
 
 /* A record that cannot be read might belong to the bucket, so it counts as found. */
-static void look_at_record(void *owner, struct replica_op *op, int outcome,
+static void look_at_record(void *owner, struct replica_op *, int outcome,
                            const struct store_record *found)
 {
     struct replica *replica = owner;
     struct bucket_search *search = &replica->bucket_search;
 
-    (void)op;
     assert(search->reading > 0);
     search->reading--;
     if (found ? bytes_equal(found->key.bucket, searched_bucket(replica))

@@ -89,7 +89,7 @@ static void log_group(struct replica *replica, const char *event, struct bytes b
                 (const char *)text.data, size.keys, size.bytes);
 }
 
-static void name_group(void *owner, struct replica_op *op, int outcome,
+static void name_group(void *owner, struct replica_op *, int outcome,
                        const struct store_record *found)
 {
     struct replica *replica = owner;
@@ -100,7 +100,6 @@ static void name_group(void *owner, struct replica_op *op, int outcome,
     struct large_group *group;
     struct bytes name;
 
-    (void)op;
     groups->reading = false;
     if (outcome != 0)
         return;

@@ -28,9 +28,8 @@ static bool delete_needs_read(const struct rpc_options *options)
     return delete_mints(options) ? options->retry : !options->context.data;
 }
 
-static uint64_t delete_hash_content(const struct request *request)
+static uint64_t delete_hash_content(const struct request *)
 {
-    (void)request;
     return UINT64_MAX;
 }
 
@@ -120,12 +119,11 @@ static enum request_next delete_apply(struct requests *requests, struct request 
 
 /* The answer's context covers what was deleted, and nothing newer. */
 static void delete_describe(struct requests *requests, struct request *request,
-                            const struct object *object, struct map_writer *map)
+                            const struct object *, struct map_writer *map)
 {
     const struct object *found = &request->read_quorum.merged;
     bool knows = !request->writing.was_applied && !request->options.lww;
 
-    (void)object;
     if (request->options.context.data) {
         pack_bin(pack_key(map, "context"), request->options.context);
     } else {

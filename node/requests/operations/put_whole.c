@@ -18,9 +18,8 @@
 
 #include <inttypes.h>
 
-static bool whole_needs_read(const struct rpc_options *options)
+static bool whole_needs_read(const struct rpc_options *)
 {
-    (void)options;
     return true;
 }
 
@@ -331,11 +330,9 @@ static enum request_next whole_apply(struct requests *requests, struct request *
     return replace(requests, request, change, &key);
 }
 
-static void whole_describe(struct requests *requests, struct request *request,
-                           const struct object *object, struct map_writer *map)
+static void whole_describe(struct requests *, struct request *request, const struct object *,
+                           struct map_writer *map)
 {
-    (void)requests;
-    (void)object;
     pack_bool(pack_key(map, "replaced"), request->writing.replaces_content);
 }
 

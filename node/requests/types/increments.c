@@ -70,11 +70,10 @@ bool increments_ride(struct requests *requests, struct request *request)
     return true;
 }
 
-void increments_leave(struct requests *requests, struct request *rider)
+void increments_leave(struct requests *, struct request *rider)
 {
     struct request *leader = TAKE(rider->increments.leader);
 
-    (void)requests;
     assert(rider->stage == REQUEST_RIDING);
     if (!leader)
         return;

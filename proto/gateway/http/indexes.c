@@ -43,9 +43,8 @@ void http_index_list(struct http_request *request)
     GATEWAY_SUBMIT(&request->call, shoal_submit, &list);
 }
 
-static void after_pause(struct gateway_call *call, struct shoal_reply *reply)
+static void after_pause(struct gateway_call *call, struct shoal_reply *)
 {
-    (void)reply;
     http_index_change(http_request_of(call));
 }
 

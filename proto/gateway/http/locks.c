@@ -72,9 +72,8 @@ static void submit(struct http_request *request, enum shoal_method method, uint6
         GATEWAY_SUBMIT(&request->call, shoal_register_submit, &next);
 }
 
-static void after_pause(struct gateway_call *call, struct shoal_reply *reply)
+static void after_pause(struct gateway_call *call, struct shoal_reply *)
 {
-    (void)reply;
     submit(http_request_of(call), SHOAL_REGISTER_GET, 0);
 }
 

@@ -16,10 +16,8 @@
 enum { PROBE_PAUSE_US = 2000 * 1000 };
 enum { HANDLE_SIZE = 128 << 10 }; /* a handle's fixed memory: read buffer, layout and sockets */
 
-static void on_readable(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_readable(struct ev_loop *, ev_io *watcher, int)
 {
-    (void)loop;
-    (void)events;
     CONTAINER_OF(watcher, struct handle, watcher)->readable = true;
 }
 

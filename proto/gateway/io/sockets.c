@@ -103,7 +103,7 @@ static bool is_transient(int error)
     return error == EAGAIN || error == EINTR;
 }
 
-static void on_socket(struct ev_loop *loop, ev_io *watcher, int events)
+static void on_socket(struct ev_loop *, ev_io *watcher, int events)
 {
     static uint8_t data[READ_SIZE];
     struct client_socket *socket = CONTAINER_OF(watcher, struct client_socket, watcher);
@@ -116,7 +116,6 @@ static void on_socket(struct ev_loop *loop, ev_io *watcher, int events)
     const ssize_t size = events & EV_READ ? recv(watcher->fd, data, room, 0) : -1;
     const bool is_broken = size < 0 && (events & EV_READ) && !is_transient(errno);
 
-    (void)loop;
     if (size > 0 && socket->tls)
         take_records(socket, bytes_of(data, (size_t)size));
     else if (size > 0)

@@ -25,9 +25,8 @@ static timer_t timer;
 static sigjmp_buf way_out;
 static volatile sig_atomic_t exposed, expired;
 
-static void on_expiry(int number)
+static void on_expiry(int)
 {
-    (void)number;
     expired = true;
     if (exposed)
         siglongjmp(way_out, 1);

@@ -29,12 +29,11 @@ static void add_field(json_t *sum, const json_t *row, const char *name)
         sum, name, json_integer(json_get_number(sum, name) + json_get_number(row, name)));
 }
 
-static void add_answer(void *owner, const char *node, struct shoal_bytes packed)
+static void add_answer(void *owner, const char *, struct shoal_bytes packed)
 {
     struct sums *sums = owner;
     json_auto_t *answer = json_of_packed(packed);
 
-    (void)node;
     sums->window_ms = json_get_number(answer, "window_ms");
     sums->partitions += json_get_number(answer, "partitions");
     sums->omitted = MAX(sums->omitted, json_get_number(answer, "omitted"));

@@ -89,12 +89,11 @@ static void add_group(json_t *rows, json_t *group)
     (void)json_array_insert(rows, at, group);
 }
 
-static void take_survey(void *owner, const char *node, struct shoal_bytes packed)
+static void take_survey(void *owner, const char *, struct shoal_bytes packed)
 {
     struct fullest *fullest = owner;
     json_auto_t *answer = json_of_packed(packed);
 
-    (void)node;
     fullest->answers++;
     JSON_EACH (group, json_object_get(answer, "groups")) {
         if (json_equal(json_object_get(group, "bucket"), fullest->bucket))

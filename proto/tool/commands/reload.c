@@ -130,10 +130,9 @@ json_t *tool_ask_members(struct tool *tool, member_question *ask, void *context)
     return results;
 }
 
-static json_t *reload_member(struct tool *tool, const json_t *member, const char *address,
-                             bool is_named, void *refused_tries)
+static json_t *reload_member(struct tool *tool, const json_t *member, const char *address, bool,
+                             void *refused_tries)
 {
-    (void)is_named;
     return reload_node(tool, address, json_get_string(member, "name"), *(unsigned *)refused_tries);
 }
 

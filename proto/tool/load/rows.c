@@ -147,9 +147,8 @@ static void on_field(void *data, size_t size, void *context)
     take_field(((struct csv_row *)context)->rows, bytes_of(data, size));
 }
 
-static void on_row_end(int character, void *context)
+static void on_row_end(int, void *context)
 {
-    (void)character;
     ((struct csv_row *)context)->ended = true;
 }
 

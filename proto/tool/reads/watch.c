@@ -51,9 +51,8 @@ static void hint_at_other_kind(const struct tool *tool, const struct shoal_reply
         hint_at_register(tool, bucket, key, "--registers watches it");
 }
 
-static void print_cut_off(void *context, const struct shoal_reply *failure)
+static void print_cut_off(void *, const struct shoal_reply *failure)
 {
-    (void)context;
     if (failure) {
         tool_complain("the watch is cut off, and keeps trying: %s: %s", failure->code,
                       failure->message);

@@ -98,9 +98,8 @@ static bool keeps_expired(const struct sim_cluster *cluster, unsigned key, uint6
     return false;
 }
 
-static bool is_unfinished(const struct sim_cluster *cluster, unsigned key, uint64_t wall_ms)
+static bool is_unfinished(const struct sim_cluster *cluster, unsigned key, uint64_t)
 {
-    (void)wall_ms;
     for (unsigned i = 0; i < cluster->driver.nodes; i++) {
         const struct register_view *view = &cluster->register_checker.keys[key].copies[i].view;
 

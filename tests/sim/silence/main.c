@@ -61,13 +61,11 @@ struct trial {
     } slots[BURST];
 };
 
-static bool on_frame(void *context, unsigned from, unsigned to, network_stream stream,
-                     struct bytes content)
+static bool on_frame(void *context, unsigned, unsigned to, network_stream, struct bytes content)
 {
     struct trial *trial = CONTAINER_OF(context, struct trial, bed);
     struct message message;
 
-    (void)from, (void)stream;
     if (to != trial->silent || !message_decode(content, &message) ||
         message.kind != MESSAGE_FORWARD)
         return true;

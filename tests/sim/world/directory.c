@@ -170,9 +170,8 @@ int directory_open(int parent, const char *name)
     return !entry ? -ENOENT : entry->descriptor ? entry->descriptor : -ENOTDIR;
 }
 
-void directory_close(const int *directory)
+void directory_close(const int *)
 {
-    (void)directory;
 }
 
 int directory_make(int parent, const char *name)
@@ -221,10 +220,8 @@ int64_t directory_entry_size(int directory, const char *path)
     return entry ? (int64_t)entry->file.seen.size : -ENOENT;
 }
 
-bool directory_is_link_or_mount(int parent, const char *name)
+bool directory_is_link_or_mount(int, const char *)
 {
-    (void)parent;
-    (void)name;
     return false;
 }
 

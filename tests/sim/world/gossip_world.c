@@ -373,9 +373,8 @@ bool world_knows_payload(struct world *world, unsigned node)
     return true;
 }
 
-bool world_is_whole(struct world *world, unsigned unused)
+bool world_is_whole(struct world *world, unsigned)
 {
-    (void)unused;
     if (world->wrong > 0)
         return false;
     for (unsigned i = 0; i < world->count; i++) {

@@ -55,26 +55,21 @@ static void spend(struct testbed *bed, unsigned node, uint64_t cost)
     processor->owed_ns %= 1000;
 }
 
-static bool on_frame(void *context, unsigned from, unsigned to, network_stream stream,
-                     struct bytes content)
+static bool on_frame(void *context, unsigned from, unsigned, network_stream, struct bytes content)
 {
     struct testbed *bed = context;
     struct message message;
 
-    (void)to;
-    (void)stream;
     spend(bed, from, FRAME_COST + content.size / FRAME_BYTES_PER_COST);
     if (bed->config.on_work && message_decode(content, &message) && message.kind == MESSAGE_READ)
         bed->config.on_work(bed, message.key);
     return true;
 }
 
-static void on_stored(void *context, unsigned machine, const struct store_record *record,
-                      uint64_t write)
+static void on_stored(void *context, unsigned machine, const struct store_record *record, uint64_t)
 {
     struct testbed *bed = context;
 
-    (void)write;
     spend(bed, machine, RECORD_COST + record->object.size / RECORD_BYTES_PER_COST);
     if (bed->config.on_work)
         bed->config.on_work(bed, record->key.key);
@@ -101,38 +96,28 @@ static void on_broken(void *context, const char *format, ...)
 }
 
 /* The driver needs the next six hooks, but no check here does. */
-static void on_written(void *context, unsigned machine, unsigned loop, uint64_t change,
-                       struct bytes bytes)
+static void on_written(void *, unsigned, unsigned, uint64_t, struct bytes)
 {
-    (void)context, (void)machine, (void)loop, (void)change, (void)bytes;
 }
 
-static void on_synced(void *context, unsigned machine, unsigned loop, uint64_t change)
+static void on_synced(void *, unsigned, unsigned, uint64_t)
 {
-    (void)context, (void)machine, (void)loop, (void)change;
 }
 
-static void on_appended(void *context, const struct driver_part *part,
-                        const struct driver_write *write)
+static void on_appended(void *, const struct driver_part *, const struct driver_write *)
 {
-    (void)context, (void)part, (void)write;
 }
 
-static void on_controlled(void *context, const struct machine *machine)
+static void on_controlled(void *, const struct machine *)
 {
-    (void)context, (void)machine;
 }
 
-static void on_purge(void *context, const struct driver_part *part,
-                     const struct purge_answer *answer)
+static void on_purge(void *, const struct driver_part *, const struct purge_answer *)
 {
-    (void)context, (void)part, (void)answer;
 }
 
-static void on_erasing(void *context, const struct driver_part *part,
-                       const struct merkle_item *items, unsigned count)
+static void on_erasing(void *, const struct driver_part *, const struct merkle_item *, unsigned)
 {
-    (void)context, (void)part, (void)items, (void)count;
 }
 
 /* --- the processors --- */

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/unit/support/gossip_fixture.h"
 
-static void test_lonely_node_calls_its_seeds_until_one_answers(void **state)
+static void test_lonely_node_calls_its_seeds_until_one_answers(void **)
 {
     struct fixture f;
     const struct address seeds[2] = {address_of(SELF), address_of(2)};
 
-    (void)state;
     fixture_init(&f);
     gossip_set_seeds(f.gossip, seeds, 2);
     pass(&f, 3500);
@@ -21,13 +20,12 @@ static void test_lonely_node_calls_its_seeds_until_one_answers(void **state)
     fixture_fini(&f);
 }
 
-static void test_island_still_calls_seeds_that_nobody_has(void **state)
+static void test_island_still_calls_seeds_that_nobody_has(void **)
 {
     struct fixture f;
     const struct address stranger = address_of(9);
     bool called = false;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 1);
     gossip_set_seeds(f.gossip, &stranger, 1);
@@ -40,12 +38,11 @@ static void test_island_still_calls_seeds_that_nobody_has(void **state)
     fixture_fini(&f);
 }
 
-static void test_ping_is_answered_by_its_target_only(void **state)
+static void test_ping_is_answered_by_its_target_only(void **)
 {
     struct fixture f;
     struct datagram ping = {.kind = DATAGRAM_PING, .sequence = 7, .target = SELF};
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 1);
     say(&f, 2, ping, NULL);
@@ -58,11 +55,10 @@ static void test_ping_is_answered_by_its_target_only(void **state)
     fixture_fini(&f);
 }
 
-static void test_answering_member_is_never_suspected(void **state)
+static void test_answering_member_is_never_suspected(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 3);
     pass_answering(&f, 60 * SECOND_MS);
@@ -72,12 +68,11 @@ static void test_answering_member_is_never_suspected(void **state)
     fixture_fini(&f);
 }
 
-static void test_silent_member_is_pinged_often_suspected_and_dead(void **state)
+static void test_silent_member_is_pinged_often_suspected_and_dead(void **)
 {
     struct fixture f;
     unsigned pings = 0;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 1);
     pass(&f, 1050);
@@ -94,12 +89,11 @@ static void test_silent_member_is_pinged_often_suspected_and_dead(void **state)
     fixture_fini(&f);
 }
 
-static void test_helpers_are_asked_and_their_answer_counts(void **state)
+static void test_helpers_are_asked_and_their_answer_counts(void **)
 {
     struct fixture f;
     const struct datagram *request = NULL;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     for (int i = 0; i < 20 && request == NULL; i++) {
@@ -116,14 +110,13 @@ static void test_helpers_are_asked_and_their_answer_counts(void **state)
     fixture_fini(&f);
 }
 
-static void test_helper_relays_an_ack_and_else_says_nack(void **state)
+static void test_helper_relays_an_ack_and_else_says_nack(void **)
 {
     struct fixture f;
     struct datagram request = {
         .kind = DATAGRAM_PING_REQ, .sequence = 40, .target = 3, .window_ms = 300};
     uint32_t sequence;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     forget_sent(&f);
@@ -142,11 +135,10 @@ static void test_helper_relays_an_ack_and_else_says_nack(void **state)
     fixture_fini(&f);
 }
 
-static void test_requests_cannot_aim_this_node_at_strangers(void **state)
+static void test_requests_cannot_aim_this_node_at_strangers(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 1);
     forget_sent(&f);
@@ -155,11 +147,10 @@ static void test_requests_cannot_aim_this_node_at_strangers(void **state)
     fixture_fini(&f);
 }
 
-static void test_accused_node_refutes_first_of_all(void **state)
+static void test_accused_node_refutes_first_of_all(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 40); /* more rumours than fit into one datagram */
     forget_sent(&f);
@@ -186,11 +177,10 @@ static void test_accused_node_refutes_first_of_all(void **state)
     fixture_fini(&f);
 }
 
-static void test_old_accusation_is_not_answered(void **state)
+static void test_old_accusation_is_not_answered(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     say_record(&f, 2, record_of(SELF, 9, GOSSIP_DEAD));
     assert_int_equal(member_of(&f, SELF).incarnation, 10);
@@ -229,12 +219,11 @@ static void test_higher_incarnation_wins_and_worse_state_at_the_same(void **stat
     fixture_fini(&f);
 }
 
-static void test_accusers_shorten_the_wait(void **state)
+static void test_accusers_shorten_the_wait(void **)
 {
     struct fixture f;
     struct record suspect = record_of(3, 1, GOSSIP_SUSPECT);
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 8);
     suspect.accusers_count = 1;
@@ -257,13 +246,12 @@ static void test_accusers_shorten_the_wait(void **state)
     fixture_fini(&f);
 }
 
-static void test_dead_in_a_push_pull_is_only_suspected(void **state)
+static void test_dead_in_a_push_pull_is_only_suspected(void **)
 {
     struct fixture f;
     struct record dead = record_of(3, 1, GOSSIP_DEAD);
     const struct datagram hearsay = {.kind = DATAGRAM_GOSSIP, .push_pull = true};
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     say(&f, 2, hearsay, &dead);
@@ -275,12 +263,11 @@ static void test_dead_in_a_push_pull_is_only_suspected(void **state)
     fixture_fini(&f);
 }
 
-static void test_the_dead_are_called_and_told(void **state)
+static void test_the_dead_are_called_and_told(void **)
 {
     struct fixture f;
     const struct record *told = NULL;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     say_record(&f, 2, record_of(3, 1, GOSSIP_DEAD));
@@ -299,11 +286,10 @@ static void test_the_dead_are_called_and_told(void **state)
     fixture_fini(&f);
 }
 
-static void test_removed_member_stays_out_and_is_told(void **state)
+static void test_removed_member_stays_out_and_is_told(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     say_record(&f, 2, record_of(3, 1, GOSSIP_REMOVED));
@@ -322,11 +308,10 @@ static void test_removed_member_stays_out_and_is_told(void **state)
     fixture_fini(&f);
 }
 
-static void test_node_that_learns_of_its_removal_is_silent(void **state)
+static void test_node_that_learns_of_its_removal_is_silent(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     say_record(&f, 2, record_of(SELF, 1, GOSSIP_REMOVED));
@@ -339,11 +324,10 @@ static void test_node_that_learns_of_its_removal_is_silent(void **state)
     fixture_fini(&f);
 }
 
-static void test_leaving_tells_peers_at_once_and_is_final(void **state)
+static void test_leaving_tells_peers_at_once_and_is_final(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 3);
     forget_sent(&f);
@@ -358,11 +342,10 @@ static void test_leaving_tells_peers_at_once_and_is_final(void **state)
     fixture_fini(&f);
 }
 
-static void test_node_that_stood_still_accuses_nobody_for_it(void **state)
+static void test_node_that_stood_still_accuses_nobody_for_it(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 3);
     say_record(&f, 2, record_of(3, 1, GOSSIP_SUSPECT));
@@ -378,7 +361,7 @@ static void test_node_that_stood_still_accuses_nobody_for_it(void **state)
     fixture_fini(&f);
 }
 
-static void test_foreign_and_malformed_datagrams_are_counted_and_dropped(void **state)
+static void test_foreign_and_malformed_datagrams_are_counted_and_dropped(void **)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct fixture f;
@@ -386,7 +369,6 @@ static void test_foreign_and_malformed_datagrams_are_counted_and_dropped(void **
     struct gossip_event event = {
         .kind = GOSSIP_DATAGRAM, .now_ms = START_MS, .from = address_of(2)};
 
-    (void)state;
     fixture_init(&f);
     datagram_begin(&buffer, CLUSTER + 1, &ping);
     event.bytes = buffer_bytes(&buffer);
@@ -406,25 +388,23 @@ static void test_foreign_and_malformed_datagrams_are_counted_and_dropped(void **
     fixture_fini(&f);
 }
 
-static void test_table_is_bounded(void **state)
+static void test_table_is_bounded(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, GOSSIP_MEMBERS_MAX + 10);
     assert_int_equal(gossip_count(f.gossip), GOSSIP_MEMBERS_MAX);
     fixture_fini(&f);
 }
 
-static void test_scrambled_datagrams_do_no_harm(void **state)
+static void test_scrambled_datagrams_do_no_harm(void **)
 {
     static const uint32_t kinds = DATAGRAM_ASK;
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct fixture f;
     struct prng prng = {.state = 11};
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 5);
     for (unsigned i = 0; i < 20000; i++) {

@@ -33,9 +33,8 @@ static void fill(struct fixture *f, unsigned limit, unsigned room)
     broadcast_fill(&f->broadcast, limit, add, f);
 }
 
-static void test_limit_grows_with_the_logarithm(void **state)
+static void test_limit_grows_with_the_logarithm(void **)
 {
-    (void)state;
     assert_int_equal(broadcast_limit(1), 5);
     assert_int_equal(broadcast_limit(9), 5);
     assert_int_equal(broadcast_limit(10), 10);
@@ -43,11 +42,10 @@ static void test_limit_grows_with_the_logarithm(void **state)
     assert_int_equal(broadcast_limit(1024), 20);
 }
 
-static void test_item_leaves_after_its_limit(void **state)
+static void test_item_leaves_after_its_limit(void **)
 {
     struct fixture f = {0};
 
-    (void)state;
     broadcast_put(&f.broadcast, &f.items[0]);
     for (int i = 0; i < 3; i++) {
         assert_int_equal(f.broadcast.count, 1);
@@ -59,11 +57,10 @@ static void test_item_leaves_after_its_limit(void **state)
     assert_int_equal(f.taken_count, 0);
 }
 
-static void test_least_sent_rides_first_and_nothing_twice(void **state)
+static void test_least_sent_rides_first_and_nothing_twice(void **)
 {
     struct fixture f = {0};
 
-    (void)state;
     broadcast_put(&f.broadcast, &f.items[0]);
     broadcast_put(&f.broadcast, &f.items[1]);
     fill(&f, 9, ITEMS);
@@ -75,11 +72,10 @@ static void test_least_sent_rides_first_and_nothing_twice(void **state)
     assert_int_equal(f.taken_count, 3);
 }
 
-static void test_newer_rumour_starts_anew(void **state)
+static void test_newer_rumour_starts_anew(void **)
 {
     struct fixture f = {0};
 
-    (void)state;
     broadcast_put(&f.broadcast, &f.items[0]);
     fill(&f, 2, ITEMS);
     broadcast_put(&f.broadcast, &f.items[0]);
@@ -88,11 +84,10 @@ static void test_newer_rumour_starts_anew(void **state)
     assert_int_equal(f.broadcast.count, 1);
 }
 
-static void test_urgent_goes_before_what_was_sent_less(void **state)
+static void test_urgent_goes_before_what_was_sent_less(void **)
 {
     struct fixture f = {0};
 
-    (void)state;
     f.broadcast.urgent = &f.items[5];
     broadcast_put(&f.broadcast, &f.items[5]);
     fill(&f, 9, ITEMS);
@@ -103,11 +98,10 @@ static void test_urgent_goes_before_what_was_sent_less(void **state)
     assert_int_equal(f.taken[1], 3); /* then the newest */
 }
 
-static void test_removed_item_is_never_offered(void **state)
+static void test_removed_item_is_never_offered(void **)
 {
     struct fixture f = {0};
 
-    (void)state;
     for (unsigned i = 0; i < 3; i++)
         broadcast_put(&f.broadcast, &f.items[i]);
     broadcast_remove(&f.broadcast, &f.items[1]);

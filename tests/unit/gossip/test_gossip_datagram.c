@@ -30,7 +30,7 @@ static void assert_records_equal(const struct record *a, const struct record *b)
     assert_true(bytes_equal(a->tail, b->tail));
 }
 
-static void test_every_kind_comes_back_as_it_was(void **state)
+static void test_every_kind_comes_back_as_it_was(void **)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct datagram sent = {.push_pull = true,
@@ -46,7 +46,6 @@ static void test_every_kind_comes_back_as_it_was(void **state)
                             .asked = {8, 9}};
     struct datagram got;
 
-    (void)state;
     for (int kind = DATAGRAM_PING; kind <= DATAGRAM_ASK; kind++) {
         sent.kind = (enum datagram_kind)kind;
         datagram_begin(&buffer, CLUSTER, &sent);
@@ -71,14 +70,13 @@ static void test_every_kind_comes_back_as_it_was(void **state)
     }
 }
 
-static void test_records_come_back_as_they_were(void **state)
+static void test_records_come_back_as_they_were(void **)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct datagram datagram = {.kind = DATAGRAM_GOSSIP};
     struct record sent[4] = {sample_record(GOSSIP_ALIVE), sample_record(GOSSIP_SUSPECT),
                              sample_record(GOSSIP_LEFT), sample_record(GOSSIP_REMOVED)};
 
-    (void)state;
     sent[0].has_payload = true;
     sent[0].payload = bytes_of("payload", 7);
     sent[0].tail = bytes_of("of tomorrow", 11);
@@ -97,17 +95,16 @@ static void test_records_come_back_as_they_were(void **state)
         assert_records_equal(&datagram.records[i], &sent[i]);
 }
 
-static void test_state_rumour_is_small(void **state)
+static void test_state_rumour_is_small(void **)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct record record = sample_record(GOSSIP_ALIVE);
 
-    (void)state;
     assert_true(datagram_add(&buffer, &record));
     assert_int_equal(buffer.size, DATAGRAM_RECORD_SIZE_MIN);
 }
 
-static void test_record_that_does_not_fit_changes_nothing(void **state)
+static void test_record_that_does_not_fit_changes_nothing(void **)
 {
     static const uint8_t zeroes[GOSSIP_PAYLOAD_SIZE_MAX];
     CLEANUP(buffer_fini) struct buffer buffer = {0};
@@ -115,7 +112,6 @@ static void test_record_that_does_not_fit_changes_nothing(void **state)
     struct record record = sample_record(GOSSIP_SUSPECT);
     size_t size;
 
-    (void)state;
     record.address.ip[0] = 0x20;
     record.accusers_count = SUSPICION_ACCUSERS_MAX;
     record.has_payload = true;
@@ -141,12 +137,11 @@ static int decode_with(struct bytes bytes, size_t at, uint8_t value)
     return datagram_decode(bytes_of(copy, bytes.size), CLUSTER, &datagram);
 }
 
-static void test_what_is_not_ours_is_refused_by_name(void **state)
+static void test_what_is_not_ours_is_refused_by_name(void **)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct datagram datagram = {.kind = DATAGRAM_PING};
 
-    (void)state;
     datagram_begin(&buffer, CLUSTER, &datagram);
     assert_int_equal(decode_with(buffer_bytes(&buffer), 0, 2), DATAGRAM_E_VERSION);
     assert_int_equal(decode_with(buffer_bytes(&buffer), 1, 0), DATAGRAM_E_MALFORMED);
@@ -168,14 +163,13 @@ static int decode_edited(const struct record *record, size_t offset, uint8_t val
     return decode_with(buffer_bytes(&buffer), DATAGRAM_HEADER_SIZE + offset, value);
 }
 
-static void test_invalid_records_refuse_the_datagram(void **state)
+static void test_invalid_records_refuse_the_datagram(void **)
 {
     enum { SIZE_AT = 0, FLAGS_AT = 10, INCARNATION_AT = 11, VERSION_AT = 19, PORT_AT = 31 };
     struct record alive = sample_record(GOSSIP_ALIVE);
     struct record suspect = sample_record(GOSSIP_SUSPECT);
     struct record full = sample_record(GOSSIP_ALIVE);
 
-    (void)state;
     full.has_payload = true;
     full.payload = bytes_of("p", 1);
     suspect.accusers_count = 1;
@@ -195,7 +189,7 @@ static void test_invalid_records_refuse_the_datagram(void **state)
     assert_int_equal(decode_edited(&alive, PORT_AT, 0), DATAGRAM_E_MALFORMED);
 }
 
-static void test_tail_is_bounded(void **state)
+static void test_tail_is_bounded(void **)
 {
     static const uint8_t zeroes[DATAGRAM_TAIL_SIZE_MAX + 1];
     CLEANUP(buffer_fini) struct buffer buffer = {0};
@@ -203,7 +197,6 @@ static void test_tail_is_bounded(void **state)
     struct record record = sample_record(GOSSIP_ALIVE);
     size_t size_at = DATAGRAM_HEADER_SIZE;
 
-    (void)state;
     record.tail = bytes_of(zeroes, DATAGRAM_TAIL_SIZE_MAX);
     datagram_begin(&buffer, CLUSTER, &datagram);
     assert_true(datagram_add(&buffer, &record));
@@ -214,7 +207,7 @@ static void test_tail_is_bounded(void **state)
                      DATAGRAM_E_MALFORMED);
 }
 
-static void test_payload_is_bounded(void **state)
+static void test_payload_is_bounded(void **)
 {
     static const uint8_t zeroes[GOSSIP_PAYLOAD_SIZE_MAX];
     CLEANUP(buffer_fini) struct buffer buffer = {0};
@@ -222,7 +215,6 @@ static void test_payload_is_bounded(void **state)
     struct record record = sample_record(GOSSIP_ALIVE);
     size_t payload_size_at = DATAGRAM_HEADER_SIZE + DATAGRAM_RECORD_SIZE_MIN;
 
-    (void)state;
     record.has_payload = true;
     record.payload = bytes_of(zeroes, sizeof(zeroes));
     record.tail = bytes_of("tail", 4);
@@ -234,7 +226,7 @@ static void test_payload_is_bounded(void **state)
                      DATAGRAM_E_MALFORMED);
 }
 
-static void test_every_prefix_and_random_bytes_are_survived(void **state)
+static void test_every_prefix_and_random_bytes_are_survived(void **)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct datagram datagram = {.kind = DATAGRAM_GOSSIP};
@@ -243,7 +235,6 @@ static void test_every_prefix_and_random_bytes_are_survived(void **state)
     size_t whole;
     unsigned accepted = 0;
 
-    (void)state;
     record.accusers_count = 2;
     record.has_payload = true;
     record.payload = bytes_of("payload", 7);
@@ -308,7 +299,7 @@ static void check_vector(const char *name, struct datagram *datagram, const stru
     assert_memory_equal(buffer.data, expected.data, buffer.size);
 }
 
-static void test_the_bytes_of_each_kind_are_those_of_its_vector(void **state)
+static void test_the_bytes_of_each_kind_are_those_of_its_vector(void **)
 {
     const uint64_t target = 0xf1f2f3f4f5f6f7f8;
     struct datagram ping = {.kind = DATAGRAM_PING, .target = target};
@@ -322,7 +313,6 @@ static void test_the_bytes_of_each_kind_are_those_of_its_vector(void **state)
     struct datagram ask = {
         .kind = DATAGRAM_ASK, .asked_count = 2, .asked = {vector_alive.id, vector_suspect.id}};
 
-    (void)state;
     for (unsigned i = 0; i < DATAGRAM_BUCKETS; i++)
         digest.buckets[i] = 0x01000000 + i;
     check_vector("gossip-ping.hex", &ping, NULL, NULL);

@@ -20,11 +20,10 @@ static struct member *add(struct fixture *f, uint64_t id, enum gossip_state stat
     return members_add(&f->members, &record, &f->prng, 10);
 }
 
-static void test_members_stay_in_order_of_id(void **state)
+static void test_members_stay_in_order_of_id(void **)
 {
     struct fixture f = {0};
 
-    (void)state;
     for (uint64_t i = 0; i < 500; i++)
         (void)add(&f, i * 7919 % 500, GOSSIP_ALIVE);
     assert_int_equal(f.members.count, 500);
@@ -38,23 +37,21 @@ static void test_members_stay_in_order_of_id(void **state)
     members_fini(&f.members);
 }
 
-static void test_full_table_takes_no_more(void **state)
+static void test_full_table_takes_no_more(void **)
 {
     struct fixture f = {0};
 
-    (void)state;
     for (uint64_t i = 0; i < GOSSIP_MEMBERS_MAX; i++)
         assert_non_null(add(&f, i, GOSSIP_ALIVE));
     assert_null(add(&f, GOSSIP_MEMBERS_MAX, GOSSIP_ALIVE));
     members_fini(&f.members);
 }
 
-static void test_each_round_probes_every_live_member_once(void **state)
+static void test_each_round_probes_every_live_member_once(void **)
 {
     struct fixture f = {0};
     struct member *self = add(&f, 0, GOSSIP_ALIVE);
 
-    (void)state;
     for (uint64_t i = 1; i < 20; i++)
         (void)add(&f, i, i < 10 ? GOSSIP_ALIVE : i < 15 ? GOSSIP_SUSPECT : GOSSIP_DEAD);
     for (int skip = 0; skip < 14; skip++) /* the round in which they were added */
@@ -73,26 +70,24 @@ static void test_each_round_probes_every_live_member_once(void **state)
     members_fini(&f.members);
 }
 
-static void test_nobody_to_probe_is_nobody(void **state)
+static void test_nobody_to_probe_is_nobody(void **)
 {
     struct fixture f = {0};
     struct member *self = add(&f, 0, GOSSIP_ALIVE);
 
-    (void)state;
     assert_null(members_next_probe(&f.members, self, &f.prng));
     (void)add(&f, 1, GOSSIP_DEAD);
     assert_null(members_next_probe(&f.members, self, &f.prng));
     members_fini(&f.members);
 }
 
-static void test_choice_is_distinct_and_within_its_states(void **state)
+static void test_choice_is_distinct_and_within_its_states(void **)
 {
     struct fixture f = {0};
     struct member *self = add(&f, 0, GOSSIP_ALIVE), *other = add(&f, 1, GOSSIP_ALIVE);
     struct members_choice choice = {.states = 1U << GOSSIP_ALIVE, .except = {self, other}};
     struct member *chosen[8];
 
-    (void)state;
     for (uint64_t i = 2; i < 6; i++)
         (void)add(&f, i, GOSSIP_ALIVE);
     (void)add(&f, 6, GOSSIP_DEAD);
@@ -109,13 +104,12 @@ static void test_choice_is_distinct_and_within_its_states(void **state)
     members_fini(&f.members);
 }
 
-static void test_digest_tells_tables_apart_but_not_suspicions(void **state)
+static void test_digest_tells_tables_apart_but_not_suspicions(void **)
 {
     struct fixture f = {0};
     struct member *member = add(&f, 1, GOSSIP_ALIVE);
     uint32_t before, other;
 
-    (void)state;
     (void)add(&f, UINT64_MAX, GOSSIP_ALIVE);
     before = members_digest(&f.members);
     other = members_buckets(&f.members)[DATAGRAM_BUCKETS - 1];
@@ -129,19 +123,18 @@ static void test_digest_tells_tables_apart_but_not_suspicions(void **state)
     members_fini(&f.members);
 }
 
-static void test_payload_set_from_itself_is_kept(void **state)
+static void test_payload_set_from_itself_is_kept(void **)
 {
     struct fixture f = {0};
     struct member *member = add(&f, 1, GOSSIP_ALIVE);
 
-    (void)state;
     member_set_payload(member, 1, bytes_of("abc", 3));
     member_set_payload(member, 2, bytes_of(member->is.payload.data + 1, 2));
     assert_true(bytes_equal(member->is.payload, bytes_of("bc", 2)));
     members_fini(&f.members);
 }
 
-static void test_newer_is_a_strict_order_with_removed_at_the_end(void **state)
+static void test_newer_is_a_strict_order_with_removed_at_the_end(void **)
 {
     static const struct record records[] = {
         {.incarnation = 1, .payload_version = 1, .state = GOSSIP_ALIVE},
@@ -153,7 +146,6 @@ static void test_newer_is_a_strict_order_with_removed_at_the_end(void **state)
     struct record payload = records[0];
     struct record suspect = records[0];
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(records); i++) {
         for (unsigned j = 0; j < ARRAY_SIZE(records); j++)
             assert_int_equal(record_is_newer(&records[i], &records[j]), i > j);

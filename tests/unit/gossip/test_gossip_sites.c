@@ -88,11 +88,10 @@ static uint64_t slowest_ms(unsigned count, void (*happen)(struct world *, unsign
     return slowest_us / 1000;
 }
 
-static void test_each_node_measures_who_is_far(void **state)
+static void test_each_node_measures_who_is_far(void **)
 {
     struct world world;
 
-    (void)state;
     assemble(&world, NODES, 1, 150, 10);
     for (unsigned i = 0; i < NODES * NODES; i++) {
         const unsigned from = i / NODES, to = i % NODES;
@@ -106,11 +105,10 @@ static void test_each_node_measures_who_is_far(void **state)
     world_fini(&world);
 }
 
-static void test_distance_makes_no_suspects(void **state)
+static void test_distance_makes_no_suspects(void **)
 {
     static const uint32_t round_trips_ms[] = {30, 150, 400};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(round_trips_ms); i++) {
         struct world world;
 
@@ -121,24 +119,21 @@ static void test_distance_makes_no_suspects(void **state)
     }
 }
 
-static void test_a_cut_does_not_delay_the_news_of_a_near_death(void **state)
+static void test_a_cut_does_not_delay_the_news_of_a_near_death(void **)
 {
-    (void)state;
     assert_in_range(slowest_ms(NODES, world_kill, neighbours_know_dead), 3000,
                     slowest_ms(SITE, world_kill, neighbours_know_dead) + 400);
 }
 
-static void test_a_cut_does_not_delay_a_near_change(void **state)
+static void test_a_cut_does_not_delay_a_near_change(void **)
 {
-    (void)state;
     assert_in_range(slowest_ms(NODES, world_change, neighbours_know_payload), 0, 300);
 }
 
-static void test_a_site_that_is_cut_off_stays_healthy_and_buries_the_others(void **state)
+static void test_a_site_that_is_cut_off_stays_healthy_and_buries_the_others(void **)
 {
     struct world world;
 
-    (void)state;
     assemble(&world, NODES, 1, 150, 0);
     cut_first_site(&world);
     world_kill(&world, 2);
@@ -154,11 +149,10 @@ static void test_a_site_that_is_cut_off_stays_healthy_and_buries_the_others(void
     world_fini(&world);
 }
 
-static void test_a_third_site_keeps_two_that_are_cut_apart_alive(void **state)
+static void test_a_third_site_keeps_two_that_are_cut_apart_alive(void **)
 {
     struct world world;
 
-    (void)state;
     assemble(&world, NODES, 1, 150, 0);
     cut_between(&world, 0, 1);
     run_s(&world, 120);

@@ -12,12 +12,11 @@ static struct record with_payload(uint64_t id, uint64_t version, const char *pay
     return record;
 }
 
-static void test_newer_payload_is_asked_for_until_it_comes(void **state)
+static void test_newer_payload_is_asked_for_until_it_comes(void **)
 {
     struct fixture f;
     unsigned asks = 0;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     forget_sent(&f);
@@ -46,11 +45,10 @@ static void init_with_open_ping(struct fixture *f)
         pass(f, 1);
 }
 
-static void test_far_member_has_a_round_trip_more_to_send_a_payload(void **state)
+static void test_far_member_has_a_round_trip_more_to_send_a_payload(void **)
 {
     struct fixture f;
 
-    (void)state;
     init_with_open_ping(&f);
     pass(&f, 150);
     ack_all(&f);
@@ -65,11 +63,10 @@ static void test_far_member_has_a_round_trip_more_to_send_a_payload(void **state
     fixture_fini(&f);
 }
 
-static void test_a_pause_during_a_ping_does_not_delay_questions(void **state)
+static void test_a_pause_during_a_ping_does_not_delay_questions(void **)
 {
     struct fixture f;
 
-    (void)state;
     init_with_open_ping(&f);
     f.now_ms += 300 * SECOND_MS;
     ack_all(&f);
@@ -80,11 +77,10 @@ static void test_a_pause_during_a_ping_does_not_delay_questions(void **state)
     fixture_fini(&f);
 }
 
-static void test_payload_that_nobody_gives_is_given_up(void **state)
+static void test_payload_that_nobody_gives_is_given_up(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     say_record(&f, 2, with_payload(3, 8, NULL));
@@ -96,11 +92,10 @@ static void test_payload_that_nobody_gives_is_given_up(void **state)
     fixture_fini(&f);
 }
 
-static void test_older_payload_changes_nothing(void **state)
+static void test_older_payload_changes_nothing(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     say_record(&f, 2, with_payload(3, 8, "new"));
@@ -109,13 +104,12 @@ static void test_older_payload_changes_nothing(void **state)
     fixture_fini(&f);
 }
 
-static void test_asked_node_sends_whole_records(void **state)
+static void test_asked_node_sends_whole_records(void **)
 {
     struct fixture f;
     struct datagram ask = {.kind = DATAGRAM_ASK, .asked_count = 3, .asked = {SELF, 3, 99}};
     const struct record *record;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     say_record(&f, 2, with_payload(3, 8, "theirs"));
@@ -129,13 +123,12 @@ static void test_asked_node_sends_whole_records(void **state)
     fixture_fini(&f);
 }
 
-static void test_own_payload_outbids_what_a_former_run_spread(void **state)
+static void test_own_payload_outbids_what_a_former_run_spread(void **)
 {
     struct fixture f;
     uint64_t former = UINT64_C(1) << 40;
     const struct record *own;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     say_record(&f, 2, with_payload(SELF, former, "forgotten"));
@@ -148,12 +141,11 @@ static void test_own_payload_outbids_what_a_former_run_spread(void **state)
     fixture_fini(&f);
 }
 
-static void test_change_of_payload_goes_out_at_once_and_once(void **state)
+static void test_change_of_payload_goes_out_at_once_and_once(void **)
 {
     struct fixture f;
     uint64_t version, changed_ms;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 4);
     pass_answering(&f, 3 * SECOND_MS);
@@ -169,13 +161,12 @@ static void test_change_of_payload_goes_out_at_once_and_once(void **state)
     fixture_fini(&f);
 }
 
-static void test_unknown_tail_is_kept_and_forwarded(void **state)
+static void test_unknown_tail_is_kept_and_forwarded(void **)
 {
     struct fixture f;
     struct record record = record_of(3, 2, GOSSIP_ALIVE);
     const struct record *forwarded;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 2);
     record.tail = bytes_of_string("of tomorrow");
@@ -188,11 +179,10 @@ static void test_unknown_tail_is_kept_and_forwarded(void **state)
     fixture_fini(&f);
 }
 
-static void test_stranger_is_asked_who_it_is(void **state)
+static void test_stranger_is_asked_who_it_is(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     say(&f, 2, (struct datagram){.kind = DATAGRAM_PING, .target = SELF}, NULL);
     assert_int_equal(find(&f, DATAGRAM_ASK, 2)->asked[0], 2);
@@ -215,12 +205,11 @@ static void digest_of(struct fixture *f, struct datagram *ret_digest)
     *ret_digest = f->seen;
 }
 
-static void test_equal_digest_is_not_answered_and_another_by_a_summary(void **state)
+static void test_equal_digest_is_not_answered_and_another_by_a_summary(void **)
 {
     struct fixture f;
     struct datagram digest;
 
-    (void)state;
     fixture_init(&f);
     digest_of(&f, &digest);
     forget_sent(&f);
@@ -237,12 +226,11 @@ static void test_equal_digest_is_not_answered_and_another_by_a_summary(void **st
     fixture_fini(&f);
 }
 
-static void test_summary_is_answered_by_what_is_newer_here(void **state)
+static void test_summary_is_answered_by_what_is_newer_here(void **)
 {
     struct fixture f;
     struct datagram summary = {.kind = DATAGRAM_SUMMARY, .push_pull = true, .low = 0, .high = 4};
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 4);
     say_record(&f, 3, record_of(3, 7, GOSSIP_ALIVE));
@@ -256,14 +244,13 @@ static void test_summary_is_answered_by_what_is_newer_here(void **state)
     fixture_fini(&f);
 }
 
-static void test_summaries_of_a_large_table_join_without_gap(void **state)
+static void test_summaries_of_a_large_table_join_without_gap(void **)
 {
     struct fixture f;
     struct datagram digest = {.kind = DATAGRAM_DIGEST, .buckets = {1}}, summary;
     uint64_t next = 0;
     unsigned records = 0;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 300);
     forget_sent(&f);
@@ -283,12 +270,11 @@ static void test_summaries_of_a_large_table_join_without_gap(void **state)
     fixture_fini(&f);
 }
 
-static void test_differing_ack_starts_a_push_pull(void **state)
+static void test_differing_ack_starts_a_push_pull(void **)
 {
     struct fixture f;
     const struct datagram *ping = NULL;
 
-    (void)state;
     fixture_init(&f);
     meet(&f, 1);
     pass_answering(&f, 3 * SECOND_MS);

@@ -6,9 +6,8 @@
 
 #include <cmocka.h>
 
-static void test_logarithm_of_powers_of_ten_is_exact(void **state)
+static void test_logarithm_of_powers_of_ten_is_exact(void **)
 {
-    (void)state;
     assert_int_equal(log10_milli(1), 0);
     assert_int_equal(log10_milli(10), 1000);
     assert_int_equal(log10_milli(100), 2000);
@@ -18,19 +17,17 @@ static void test_logarithm_of_powers_of_ten_is_exact(void **state)
     assert_int_equal(log10_milli(1024), 3010);
 }
 
-static void test_logarithm_never_falls(void **state)
+static void test_logarithm_never_falls(void **)
 {
-    (void)state;
     for (unsigned n = 2; n < 5000; n++)
         assert_true(log10_milli(n) >= log10_milli(n - 1));
 }
 
-static void test_timeout_shrinks_from_six_times_to_once_the_minimum(void **state)
+static void test_timeout_shrinks_from_six_times_to_once_the_minimum(void **)
 {
     struct suspicion s;
     uint64_t last_ms;
 
-    (void)state;
     suspicion_start(&s, 100, 500, 1000);
     assert_int_equal(suspicion_deadline_ms(&s), 1000 + 24000);
     assert_true(suspicion_accuse(&s, 1));
@@ -44,11 +41,10 @@ static void test_timeout_shrinks_from_six_times_to_once_the_minimum(void **state
     assert_int_equal(last_ms, 1000 + 4000);
 }
 
-static void test_accuser_counts_once_and_only_while_needed(void **state)
+static void test_accuser_counts_once_and_only_while_needed(void **)
 {
     struct suspicion s;
 
-    (void)state;
     suspicion_start(&s, 100, 500, 0);
     assert_true(suspicion_accuse(&s, 7));
     assert_false(suspicion_accuse(&s, 7));
@@ -58,14 +54,13 @@ static void test_accuser_counts_once_and_only_while_needed(void **state)
     assert_int_equal(s.accusers_count, 4);
 }
 
-static void test_small_clusters_need_no_more_accusers_than_half_of_the_others(void **state)
+static void test_small_clusters_need_no_more_accusers_than_half_of_the_others(void **)
 {
     static const struct {
         unsigned members, needed;
     } cases[] = {{1, 0}, {2, 0}, {3, 1}, {4, 1}, {5, 2}, {6, 2}, {7, 3}, {1000, 3}};
     struct suspicion s;
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
         suspicion_start(&s, cases[i].members, 500, 0);
         assert_int_equal(s.needed, cases[i].needed);
@@ -73,11 +68,10 @@ static void test_small_clusters_need_no_more_accusers_than_half_of_the_others(vo
     }
 }
 
-static void test_hearsay_leaves_the_minimum(void **state)
+static void test_hearsay_leaves_the_minimum(void **)
 {
     struct suspicion s;
 
-    (void)state;
     suspicion_start(&s, 100, 500, 50);
     suspicion_hasten(&s);
     assert_int_equal(suspicion_deadline_ms(&s), 4050);

@@ -318,14 +318,12 @@ static void test_a_loop_takes_part_only_after_its_search_for_intents(void **stat
 
 /* --- transactions --- */
 
-static bool notes_paused_home(void *context, unsigned from, unsigned to,
-                              const struct message *message)
+static bool notes_paused_home(void *context, unsigned, unsigned to, const struct message *message)
 {
     struct fixture *f = context;
     uint8_t room[REGISTER_NAME_SIZE_MAX];
     struct cut_question question;
 
-    (void)from;
     if (message->kind == MESSAGE_CUT && cut_question_decode(message->payload, &question) &&
         question.order == ORDER_CUT) {
         assert_true(
@@ -572,12 +570,11 @@ static void test_the_cuts_of_dead_backups_make_room_and_end(void **state)
     assert_int_equal(replica_of(f, B)->cuts.count, 0);
 }
 
-static void test_the_whole_name_in_a_token_is_no_prefix(void **state)
+static void test_the_whole_name_in_a_token_is_no_prefix(void **)
 {
     const struct auth_token token = {.prefix_count = 2, .prefixes = {"bank", "carts."}, .exact = 1};
     CLEANUP(buffer_fini) struct buffer choice = {0};
 
-    (void)state;
     choice_append_token(&choice, &token);
     assert_true(choice_has(buffer_bytes(&choice), text("bank")));
     assert_true(choice_has(buffer_bytes(&choice), text("carts.new")));

@@ -121,11 +121,8 @@ static void use_context(struct fixture *f, uint32_t request)
     assert_non_null(f->options.context.data);
 }
 
-static bool loses_applies(void *context, unsigned from, unsigned to, const struct message *message)
+static bool loses_applies(void *, unsigned, unsigned, const struct message *message)
 {
-    (void)context;
-    (void)from;
-    (void)to;
     return message->kind != MESSAGE_APPLY;
 }
 
@@ -328,10 +325,9 @@ static void test_an_owner_does_not_fold_what_it_may_lack(void **state)
     assert_int_equal(number(f, get(f, 0), "value"), 30);
 }
 
-static bool first_compares_with_none(void *context, unsigned from, unsigned to,
+static bool first_compares_with_none(void *, unsigned from, unsigned to,
                                      const struct message *message)
 {
-    (void)context;
     return message->kind != MESSAGE_EXCHANGE || (from != 0 && to != 0);
 }
 
@@ -389,10 +385,8 @@ static void test_a_mere_copy_keeps_its_idle_twins(void **state)
     }
 }
 
-static bool loses_forwarded(void *context, unsigned from, unsigned to,
-                            const struct message *message)
+static bool loses_forwarded(void *context, unsigned from, unsigned, const struct message *message)
 {
-    (void)to;
     if (message->kind == MESSAGE_FORWARDED)
         *(unsigned *)context = from;
     return message->kind != MESSAGE_FORWARDED;
@@ -583,11 +577,8 @@ static void test_a_remove_beside_an_item_that_expires_keeps_its_sloppy_quorum(vo
     assert_string_equal(code(f, end_turn(f, 0, send_packed(f, 0, key, DATA_SET, &change))), "");
 }
 
-static bool loses_reads(void *context, unsigned from, unsigned to, const struct message *message)
+static bool loses_reads(void *, unsigned, unsigned, const struct message *message)
 {
-    (void)context;
-    (void)from;
-    (void)to;
     return message->kind != MESSAGE_READ;
 }
 

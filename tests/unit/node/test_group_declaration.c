@@ -33,9 +33,8 @@ static void finish_declaration(struct fixture *f, unsigned grouped)
     }
 }
 
-static bool loses_copies(void *context, unsigned from, unsigned to, const struct message *message)
+static bool loses_copies(void *, unsigned, unsigned, const struct message *message)
 {
-    (void)context, (void)from, (void)to;
     return message->kind != MESSAGE_APPLY;
 }
 

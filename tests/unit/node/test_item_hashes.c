@@ -35,10 +35,8 @@ static uint32_t get_from_all(struct fixture *f)
     return node_rig_get(&f->rig, 0, "k", &f->options);
 }
 
-static bool loses_applies(void *context, unsigned from, unsigned to, const struct message *message)
+static bool loses_applies(void *, unsigned, unsigned to, const struct message *message)
 {
-    (void)context;
-    (void)from;
     return message->kind != MESSAGE_APPLY || to == 2;
 }
 
@@ -64,12 +62,8 @@ static void test_an_owner_with_another_object_merges_and_is_fetched(void **state
     assert_int_equal(node_rig_values(&f->rig, node_rig_get(&f->rig, 0, "k", NULL)), 2);
 }
 
-static bool loses_all_applies(void *context, unsigned from, unsigned to,
-                              const struct message *message)
+static bool loses_all_applies(void *, unsigned, unsigned, const struct message *message)
 {
-    (void)context;
-    (void)from;
-    (void)to;
     return message->kind != MESSAGE_APPLY;
 }
 

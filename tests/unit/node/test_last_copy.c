@@ -289,11 +289,8 @@ static void test_owners_that_recovered_before_the_damage_have_kept_their_data(vo
     check_ended(f, END_PUT);
 }
 
-static bool only_others_compare(void *context, unsigned from, unsigned to,
-                                const struct message *message)
+static bool only_others_compare(void *, unsigned from, unsigned, const struct message *message)
 {
-    (void)context;
-    (void)to;
     return from != 0 || message->kind != MESSAGE_EXCHANGE;
 }
 
@@ -315,11 +312,8 @@ static void test_owners_that_recovered_from_the_damaged_store_have_not_kept_thei
     check_gets_fail(f);
 }
 
-static bool only_first_compares(void *context, unsigned from, unsigned to,
-                                const struct message *message)
+static bool only_first_compares(void *, unsigned from, unsigned, const struct message *message)
 {
-    (void)context;
-    (void)to;
     return from == 0 || message->kind != MESSAGE_EXCHANGE;
 }
 
@@ -393,10 +387,8 @@ static void purge_soon(struct node_config *config)
     config->state_copied = is_copy;
 }
 
-static bool spare_last(void *context, unsigned from, unsigned to, const struct message *message)
+static bool spare_last(void *, unsigned, unsigned to, const struct message *message)
 {
-    (void)context;
-    (void)from;
     return to != 2 || message->kind != MESSAGE_PURGE || message->payload.data[0] != PURGE_COMMIT;
 }
 

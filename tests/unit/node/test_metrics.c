@@ -52,12 +52,11 @@ static void check(struct fixture *f, unsigned machine, const char *series, doubl
         fail_msg("%s is %g", series, found);
 }
 
-static void test_metrics_of_a_node_that_has_done_nothing_are_well_formed(void **state)
+static void test_metrics_of_a_node_that_has_done_nothing_are_well_formed(void **)
 {
     CLEANUP(mem_freep) struct metrics *metrics = mem_alloc(sizeof(*metrics));
     CLEANUP(buffer_fini) struct buffer text = shown(metrics);
 
-    (void)state;
     assert_true(exposition_value(buffer_bytes(&text),
                                  "shoal_build_info{version=\"" SHOAL_VERSION "\"}") == 1);
     assert_true(exposition_value(buffer_bytes(&text),
@@ -65,12 +64,11 @@ static void test_metrics_of_a_node_that_has_done_nothing_are_well_formed(void **
 }
 
 /* Whatever is counted: every field is shown, and the text stays well-formed. */
-static void test_metrics_are_well_formed_whatever_their_values(void **state)
+static void test_metrics_are_well_formed_whatever_their_values(void **)
 {
     CLEANUP(mem_freep) struct metrics *metrics = mem_alloc(sizeof(*metrics));
     uint64_t *counters = (uint64_t *)(void *)&metrics->counters;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(metrics->counters) / sizeof(uint64_t); i++)
         counters[i] = i * i;
     metrics->phase = 4;

@@ -114,9 +114,8 @@ static void test_a_silent_owner_is_routed_around_after_a_second(void **state)
 }
 
 /* Counts what the first machine is asked to coordinate. */
-static bool count_forwards(void *context, unsigned from, unsigned to, const struct message *message)
+static bool count_forwards(void *context, unsigned, unsigned to, const struct message *message)
 {
-    (void)from;
     *(unsigned *)context += to == 0 && message->kind == MESSAGE_FORWARD;
     return true;
 }
@@ -143,9 +142,8 @@ static void test_who_owes_an_answer_for_long_is_handed_nothing_more(void **state
 }
 
 /* Swallows answers to forwarded requests of one machine. */
-static bool lose_forwarded(void *context, unsigned from, unsigned to, const struct message *message)
+static bool lose_forwarded(void *context, unsigned from, unsigned, const struct message *message)
 {
-    (void)to;
     return message->kind != MESSAGE_FORWARDED || from != *(unsigned *)context;
 }
 
@@ -316,12 +314,10 @@ static void test_a_late_delete_as_last_write_hides_no_later_put(void **state)
 }
 
 /* Swallows what one machine is asked to keep for itself, by a peer that hands it back. */
-static bool lose_handoffs(void *context, unsigned from, unsigned to, const struct message *message)
+static bool lose_handoffs(void *context, unsigned, unsigned, const struct message *message)
 {
     unsigned *left = context;
 
-    (void)from;
-    (void)to;
     if (message->kind != MESSAGE_APPLY || !(message->flags & MESSAGE_HANDOFF) || *left == 0)
         return true;
     (*left)--;

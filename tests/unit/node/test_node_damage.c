@@ -267,11 +267,8 @@ static void test_no_repair_replaces_a_record_that_the_disk_refuses(void **state)
 }
 
 /* Reads do not find a hint whose holder has become an owner, or is not the first fallback. */
-static bool hide_hint_from_reads(void *context, unsigned from, unsigned to,
-                                 const struct message *message)
+static bool hide_hint_from_reads(void *, unsigned, unsigned to, const struct message *message)
 {
-    (void)context;
-    (void)from;
     return to != 2 || message->kind != MESSAGE_READ;
 }
 

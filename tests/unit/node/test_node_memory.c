@@ -25,13 +25,12 @@ static uint32_t put_large(struct fixture *f, unsigned machine, unsigned number)
     return node_rig_put(&f->rig, machine, key, bytes_of(value, MIB), &f->options);
 }
 
-static void test_limits_fall_as_keys_take_the_memory(void **state)
+static void test_limits_fall_as_keys_take_the_memory(void **)
 {
     const struct node_config config = {.memory_max = UINT64_C(4096) * MIB, .loops = 1};
     const struct buffer_limits empty = buffer_limits_of(&config, 0);
     const struct buffer_limits full = buffer_limits_of(&config, empty.key_bytes);
 
-    (void)state;
     assert_true(empty.inflight >= 256 * MIB && empty.store.unsynced >= 256 * MIB);
     assert_true(empty.key_bytes > config.memory_max / 100 * 98);
     assert_true(empty.key_bytes + full.room < config.memory_max);
@@ -39,13 +38,12 @@ static void test_limits_fall_as_keys_take_the_memory(void **state)
     assert_int_equal(buffer_limits_key_claim(&config, empty.key_bytes), config.memory_max);
 }
 
-static void test_limits_that_the_operator_has_set_are_not_lowered(void **state)
+static void test_limits_that_the_operator_has_set_are_not_lowered(void **)
 {
     const struct node_config config = {
         .memory_max = MEMORY_MAX, .loops = 1, .chosen = {64 * MIB, 32 * MIB, 128 * MIB}};
     const struct buffer_limits limits = buffer_limits_of(&config, 0);
 
-    (void)state;
     assert_int_equal(limits.inflight, 64 * MIB);
     assert_int_equal(limits.unsent, 32 * MIB);
     assert_int_equal(limits.client, 32 * MIB);

@@ -20,9 +20,8 @@ static struct fixture *formed(void **state)
 }
 
 /* `context`: the machines, by bit, that get no writes. */
-static bool drop_applies(void *context, unsigned from, unsigned to, const struct message *message)
+static bool drop_applies(void *context, unsigned, unsigned to, const struct message *message)
 {
-    (void)from;
     return message->kind != MESSAGE_APPLY || !(*(unsigned *)context >> to & 1);
 }
 
@@ -101,9 +100,8 @@ static void test_only_a_new_owner_cannot_speak_for_an_id_from_before_the_move(vo
     assert_false(misses_id(f, NEW, &id));
 }
 
-static bool drop_records(void *context, unsigned from, unsigned to, const struct message *message)
+static bool drop_records(void *, unsigned, unsigned, const struct message *message)
 {
-    (void)context, (void)from, (void)to;
     return message->kind != MESSAGE_APPLY && message->kind != MESSAGE_EXCHANGE;
 }
 
@@ -139,13 +137,11 @@ static void test_a_replaced_put_is_not_repeated_after_all_its_owners_have_left(v
     assert_string_equal(put(f, SECOND), "unknown");
 }
 
-static bool drop_offers_to_b(void *context, unsigned from, unsigned to,
-                             const struct message *message)
+static bool drop_offers_to_b(void *context, unsigned, unsigned to, const struct message *message)
 {
     const bool dropped =
         to == B && message->kind == MESSAGE_EXCHANGE && message->payload.data[0] == EXCHANGE_OFFER;
 
-    (void)from;
     *(unsigned *)context += dropped;
     return !dropped;
 }

@@ -264,10 +264,8 @@ static void test_damaged_records_are_replaced_once_all_owners_answer(void **stat
     assert_whole(f, 2);
 }
 
-static bool hide_tree_of_2(void *context, unsigned from, unsigned to, const struct message *message)
+static bool hide_tree_of_2(void *, unsigned, unsigned to, const struct message *message)
 {
-    (void)context;
-    (void)from;
     return to != 2 || message->kind != MESSAGE_EXCHANGE;
 }
 

@@ -408,12 +408,10 @@ static void test_a_delete_that_a_lost_owner_did_is_not_said_to_have_failed(void 
 }
 
 /* Swallows what one node would write to another; if `reads`, also what it asks. */
-static bool keep_apart(void *context, unsigned from, unsigned to, const struct message *message)
+static bool keep_apart(void *context, unsigned, unsigned, const struct message *message)
 {
     const bool *reads = context;
 
-    (void)from;
-    (void)to;
     return message->kind != MESSAGE_APPLY && (message->kind != MESSAGE_READ || !*reads);
 }
 

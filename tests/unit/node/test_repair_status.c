@@ -183,14 +183,13 @@ static void test_a_peer_without_shared_partitions_is_not_asked_last_for_ever(voi
     assert_false(peer_of(&node_of(f, 0)->peers, node_rig_id(1))->behind);
 }
 
-static void test_a_report_may_have_later_fields_but_not_be_cut(void **state)
+static void test_a_report_may_have_later_fields_but_not_be_cut(void **)
 {
     static const uint8_t later[] = {2, 0x80, [2] = 7, [10] = 9, [18] = 1, 0, 0x55, 0xff};
     const struct repair_report expected = {.of = {[REPORT_BEHIND] = 7, [REPORT_LEFT_MS] = 9}};
     struct repair_report report;
     struct report_parts parts;
 
-    (void)state;
     assert_true(repair_report_decode(bytes_of(later, sizeof(later)), &report, &parts));
     assert_memory_equal(&report, &expected, sizeof(report));
     assert_true(bytes_equal(parts.behind, text("\x55")));
@@ -198,13 +197,12 @@ static void test_a_report_may_have_later_fields_but_not_be_cut(void **state)
         assert_false(repair_report_decode(bytes_of(later, size), &report, &parts));
 }
 
-static void test_a_tally_may_have_later_fields_but_not_be_cut(void **state)
+static void test_a_tally_may_have_later_fields_but_not_be_cut(void **)
 {
     const struct repair_tally sent = {.of = {1, 0, UINT64_MAX, 300}};
     CLEANUP(buffer_fini) struct buffer encoded = {0};
     struct repair_tally tally;
 
-    (void)state;
     repair_tally_encode(sent, &encoded);
     for (size_t size = 0; size < encoded.size; size++)
         assert_false(repair_tally_decode(bytes_of(encoded.data, size), &tally));
@@ -213,12 +211,10 @@ static void test_a_tally_may_have_later_fields_but_not_be_cut(void **state)
     assert_memory_equal(&tally, &sent, sizeof(sent));
 }
 
-static bool note_largest_pong(void *context, unsigned from, unsigned to,
-                              const struct message *message)
+static bool note_largest_pong(void *context, unsigned, unsigned, const struct message *message)
 {
     size_t *largest = context;
 
-    (void)from, (void)to;
     if (message->kind == MESSAGE_PONG)
         *largest = MAX(*largest, message->payload.size + message->tally.size);
     return true;

@@ -290,13 +290,11 @@ static void test_a_forwarded_delete_is_not_applied_after_its_timeout(void **stat
     assert_values(f, 0, 1, "newer");
 }
 
-static bool check_forward(void *context, unsigned from, unsigned to, const struct message *message)
+static bool check_forward(void *context, unsigned, unsigned, const struct message *message)
 {
     struct rpc_request request;
     struct rpc_refusal refusal;
 
-    (void)from;
-    (void)to;
     if (message->kind == MESSAGE_FORWARD) {
         assert_int_equal(rpc_request_decode(message->payload, &request, &refusal), 0);
         *(bool *)context = !request.options.overwrite && request.options.context.data;
@@ -368,9 +366,8 @@ static void test_a_late_attempt_of_a_replaced_last_write_does_not_win(void **sta
 }
 
 /* Writes reach the other owner only by anti-entropy, and one machine cannot even fetch them. */
-static bool hinder_repair(void *context, unsigned from, unsigned to, const struct message *message)
+static bool hinder_repair(void *context, unsigned from, unsigned, const struct message *message)
 {
-    (void)to;
     if (message->kind == MESSAGE_EXCHANGE && from == *(const unsigned *)context)
         *(uint8_t *)message->payload.data = UINT8_MAX; /* The partner refuses such a question. */
     return message->kind != MESSAGE_APPLY;

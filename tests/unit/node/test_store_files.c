@@ -12,12 +12,11 @@ struct seen {
     unsigned applies;
 };
 
-static bool note_dots(void *context, unsigned from, unsigned to, const struct message *message)
+static bool note_dots(void *context, unsigned from, unsigned, const struct message *message)
 {
     struct seen *seen = context;
     struct object object = {0};
 
-    (void)to;
     if (message->kind != MESSAGE_APPLY || from != 0)
         return true;
     assert_true(object_decode(&object, message->object));
@@ -276,13 +275,12 @@ static bool keeps_state(const struct effects *effects)
 
 /* Else the control would keep an incarnation that the store does not have, which looks at the next
  * start like an older store that was put back. */
-static void test_a_loop_that_stops_before_it_begins_does_not_say_that_it_has(void **state)
+static void test_a_loop_that_stops_before_it_begins_does_not_say_that_it_has(void **)
 {
     const struct note begin = {.kind = NOTE_BEGIN, .incarnation = 1 << 20, .store_id = 5};
     struct event start = {.kind = EVENT_START, .now_ms = 1000};
     struct event tick = {.kind = EVENT_TICK, .now_ms = 2000};
 
-    (void)state;
     for (unsigned stopped = 0; stopped < 2; stopped++) {
         struct node *node = node_alone();
         struct effects effects = {0};
@@ -300,13 +298,12 @@ static void test_a_loop_that_stops_before_it_begins_does_not_say_that_it_has(voi
     }
 }
 
-static void test_a_state_that_does_not_say_how_far_the_log_is_synced_is_read(void **state)
+static void test_a_state_that_does_not_say_how_far_the_log_is_synced_is_read(void **)
 {
     const size_t news = sizeof(struct store_log_end) + 3 * sizeof(uint32_t) + 43; /* and the rest */
     const struct state_file file = {.incarnation = 7, .log_end = {.segment = 3, .offset = 4096}};
     struct state_file read;
 
-    (void)state;
     for (unsigned older = 0; older < 2; older++) {
         CLEANUP(buffer_fini) struct buffer bytes = {0};
 

@@ -163,10 +163,8 @@ static void test_a_busy_map_is_bounded_while_a_member_is_away_and_sheds_afterwar
 }
 
 /* The last owner gets no write, fetches none, and its horizon stands still. */
-static bool keeps_last_behind(void *context, unsigned from, unsigned to,
-                              const struct message *message)
+static bool keeps_last_behind(void *, unsigned from, unsigned to, const struct message *message)
 {
-    (void)context;
     if (from == 2)
         return message->kind != MESSAGE_PURGE && message->kind != MESSAGE_EXCHANGE;
     return to != 2 || message->kind != MESSAGE_APPLY;
@@ -246,11 +244,8 @@ static void test_an_owner_that_missed_the_renewal_keeps_the_items(void **state)
     assert_int_equal(add(f, 2, 2), 3);
 }
 
-static bool loses_reads(void *context, unsigned from, unsigned to, const struct message *message)
+static bool loses_reads(void *, unsigned, unsigned, const struct message *message)
 {
-    (void)context;
-    (void)from;
-    (void)to;
     return message->kind != MESSAGE_READ;
 }
 

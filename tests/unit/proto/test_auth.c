@@ -13,9 +13,8 @@
 #define DIGITS "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1"
 #define DIGEST "182faa5e13424497c0856d30f017a54eb9769c14786831567aaaf43e3eb5c289"
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return hash_start();
 }
 
@@ -31,12 +30,11 @@ static int decode(const char *text, unsigned line)
     return r;
 }
 
-static void test_reads_lines(void **state)
+static void test_reads_lines(void **)
 {
     CLEANUP(auth_fini) struct auth auth = {0};
     unsigned line;
 
-    (void)state;
     assert_int_equal(auth_decode(bytes_of_string("# tokens\n\n"
                                                  "app write " DIGITS "f carts. sessions.\r\n"
                                                  " \t\n"
@@ -54,11 +52,10 @@ static void test_reads_lines(void **state)
     assert_int_equal(auth.at[1].prefix_count, 0);
 }
 
-static void test_refuses_what_is_no_line_and_names_it(void **state)
+static void test_refuses_what_is_no_line_and_names_it(void **)
 {
     char longest[1024];
 
-    (void)state;
     assert_int_equal(decode("", 0), AUTH_E_EMPTY);
     assert_int_equal(decode("# nobody\n\n", 0), AUTH_E_EMPTY);
     assert_int_equal(decode("# \u00e9\na\u00a0read " DIGITS "f\n", 2), AUTH_E_NOT_ASCII);
@@ -81,12 +78,11 @@ static void test_refuses_what_is_no_line_and_names_it(void **state)
     assert_int_equal(decode(longest, 1), AUTH_E_MALFORMED);
 }
 
-static void test_refuses_a_line_wherever_it_is_cut(void **state)
+static void test_refuses_a_line_wherever_it_is_cut(void **)
 {
     char text[] = "\xef\xbb\xbf"
                   "a read " DIGITS "f carts \r\n";
 
-    (void)state;
     assert_int_equal(decode(text, 0), 0);
     for (size_t size = strlen(text) - 1; size > 3; size--) {
         text[size] = '\0';
@@ -94,7 +90,7 @@ static void test_refuses_a_line_wherever_it_is_cut(void **state)
     }
 }
 
-static void test_takes_no_comment_for_buckets(void **state)
+static void test_takes_no_comment_for_buckets(void **)
 {
     static const char *const ends[] = {"carts # all",     "carts ;all",      "carts// all",
                                        "carts# all",      "#carts",          "carts -- all",
@@ -106,7 +102,6 @@ static void test_takes_no_comment_for_buckets(void **state)
     char text[256];
     unsigned line;
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(ends); i++) {
         (void)snprintf(text, sizeof(text), "a read %sf %s\n", DIGITS, ends[i]);
         assert_int_equal(decode(text, 1), AUTH_E_AMBIGUOUS);
@@ -118,12 +113,11 @@ static void test_takes_no_comment_for_buckets(void **state)
     assert_true(bytes_equal(buffer_bytes(&written), bytes_of_string(meant)));
 }
 
-static void test_bounds_the_number_of_tokens(void **state)
+static void test_bounds_the_number_of_tokens(void **)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
     char line[128];
 
-    (void)state;
     for (unsigned i = 0; i < AUTH_TOKENS_MAX; i++) {
         int size = snprintf(line, sizeof(line), "t%u read %064x\n", i, i);
 
@@ -142,17 +136,16 @@ static void test_bounds_the_number_of_tokens(void **state)
 
 /* BLAKE2b-256 with the key "shoal client token", filled up with zeroes to 32 bytes: computed with
  * another implementation. */
-static void test_digests_what_the_document_says(void **state)
+static void test_digests_what_the_document_says(void **)
 {
     uint8_t digest[AUTH_DIGEST_SIZE], expected[AUTH_DIGEST_SIZE];
 
-    (void)state;
     auth_digest(bytes_of_string("app." DIGITS "f"), digest);
     assert_true(hex_decode(bytes_of_string(DIGEST), expected, sizeof(expected)));
     assert_memory_equal(digest, expected, sizeof(digest));
 }
 
-static void test_a_token_that_is_made_is_found_by_its_line(void **state)
+static void test_a_token_that_is_made_is_found_by_its_line(void **)
 {
     struct auth_token token = {.name = "app", .role = AUTH_WRITE, .prefix_count = 1};
     CLEANUP(buffer_fini) struct buffer text = {0};
@@ -161,7 +154,6 @@ static void test_a_token_that_is_made_is_found_by_its_line(void **state)
     uint8_t secret[AUTH_SECRET_SIZE] = {1, 2, 3}, digest[AUTH_DIGEST_SIZE];
     unsigned line;
 
-    (void)state;
     auth_token_text(token.name, secret, &text);
     assert_int_equal(text.size, 3 + 1 + 64);
     auth_digest(buffer_bytes(&text), token.digest);
@@ -185,12 +177,11 @@ static void test_a_token_that_is_made_is_found_by_its_line(void **state)
     assert_int_equal(auth_find(&auth, digest), -1);
 }
 
-static void test_writes_no_line_that_it_would_not_read(void **state)
+static void test_writes_no_line_that_it_would_not_read(void **)
 {
     struct auth_token token = {.name = "a b", .role = AUTH_READ};
     CLEANUP(buffer_fini) struct buffer text = {0};
 
-    (void)state;
     assert_false(auth_line(&token, &text));
     (void)snprintf(token.name, sizeof(token.name), "#a");
     assert_false(auth_line(&token, &text));
@@ -200,11 +191,10 @@ static void test_writes_no_line_that_it_would_not_read(void **state)
     assert_int_equal(text.size, 0);
 }
 
-static void test_prefixes_limit_buckets(void **state)
+static void test_prefixes_limit_buckets(void **)
 {
     struct auth_token token = {.prefix_count = 2, .prefixes = {"carts.", "s"}};
 
-    (void)state;
     assert_true(auth_reaches(&token, bytes_of_string("carts.ann")));
     assert_true(auth_reaches(&token, bytes_of_string("carts.")));
     assert_true(auth_reaches(&token, bytes_of_string("s")));
@@ -215,7 +205,7 @@ static void test_prefixes_limit_buckets(void **state)
     assert_true(auth_reaches(&token, bytes_of_string("carts")));
 }
 
-static void test_limits_stand_before_the_digest(void **state)
+static void test_limits_stand_before_the_digest(void **)
 {
     static const char *const wrong[] = {"requests_per_s=0",
                                         "requests_per_s=",
@@ -233,7 +223,6 @@ static void test_limits_stand_before_the_digest(void **state)
     char text[256];
     unsigned blamed;
 
-    (void)state;
     assert_int_equal(
         auth_decode(bytes_of_string("a write bytes_per_s=2KiB bucket=shop# requests_per_s=5 " DIGEST
                                     " log\r\n"),

@@ -11,9 +11,8 @@ static int order(const char *a, const char *b)
     return bytes_compare(bytes_of_string(a), bytes_of_string(b));
 }
 
-static void test_bytes_are_ordered_with_the_shorter_first(void **state)
+static void test_bytes_are_ordered_with_the_shorter_first(void **)
 {
-    (void)state;
     assert_int_equal(order("", ""), 0);
     assert_int_equal(order("", "a"), -1);
     assert_int_equal(order("ab", "a"), 1);
@@ -22,20 +21,18 @@ static void test_bytes_are_ordered_with_the_shorter_first(void **state)
     assert_int_equal(order("ab", "ab"), 0);
 }
 
-static void test_bytes_are_equal_only_with_equal_sizes(void **state)
+static void test_bytes_are_equal_only_with_equal_sizes(void **)
 {
-    (void)state;
     assert_true(bytes_equal(bytes_of(NULL, 0), bytes_of_string("")));
     assert_true(bytes_equal(bytes_of_string("ab"), bytes_of("abc", 2)));
     assert_false(bytes_equal(bytes_of_string("ab"), bytes_of_string("abc")));
     assert_false(bytes_equal(bytes_of_string("ab"), bytes_of_string("ac")));
 }
 
-static void test_a_buffer_keeps_what_is_appended(void **state)
+static void test_a_buffer_keeps_what_is_appended(void **)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
 
-    (void)state;
     for (unsigned i = 0; i < 1000; i++)
         buffer_append(&buffer, &(uint8_t){(uint8_t)i}, 1);
     buffer_append(&buffer, NULL, 0);
@@ -44,12 +41,11 @@ static void test_a_buffer_keeps_what_is_appended(void **state)
         assert_int_equal(buffer.data[i], (uint8_t)i);
 }
 
-static void test_reserving_makes_room_and_adds_nothing(void **state)
+static void test_reserving_makes_room_and_adds_nothing(void **)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     const uint8_t *data;
 
-    (void)state;
     buffer_append(&buffer, "ab", 2);
     buffer_reserve(&buffer, 5000);
     assert_int_equal(buffer.size, 2);
@@ -60,11 +56,10 @@ static void test_reserving_makes_room_and_adds_nothing(void **state)
     assert_ptr_equal(buffer.data, data);
 }
 
-static void test_consuming_drops_the_first_bytes(void **state)
+static void test_consuming_drops_the_first_bytes(void **)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
 
-    (void)state;
     buffer_append(&buffer, "abcdef", 6);
     buffer_consume(&buffer, 2);
     assert_true(bytes_equal(buffer_bytes(&buffer), bytes_of_string("cdef")));
@@ -74,12 +69,11 @@ static void test_consuming_drops_the_first_bytes(void **state)
     assert_true(bytes_equal(buffer_bytes(&buffer), bytes_of_string("x")));
 }
 
-static void test_clearing_keeps_the_memory_and_finishing_frees_it(void **state)
+static void test_clearing_keeps_the_memory_and_finishing_frees_it(void **)
 {
     struct buffer buffer = {0};
     size_t capacity;
 
-    (void)state;
     buffer_append(&buffer, "abc", 3);
     capacity = buffer.capacity;
     buffer_clear(&buffer);
@@ -90,13 +84,12 @@ static void test_clearing_keeps_the_memory_and_finishing_frees_it(void **state)
     assert_int_equal(buffer.capacity, 0);
 }
 
-static void test_integers_are_little_endian(void **state)
+static void test_integers_are_little_endian(void **)
 {
     static const uint8_t expected[] = {1, 3, 2, 7, 6, 5, 4, 15, 14, 13, 12, 11, 10, 9, 8};
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct reader reader;
 
-    (void)state;
     buffer_append_u8(&buffer, 0x01);
     buffer_append_u16(&buffer, 0x0203);
     buffer_append_u32(&buffer, 0x04050607);
@@ -111,11 +104,10 @@ static void test_integers_are_little_endian(void **state)
     assert_false(reader.failed);
 }
 
-static void test_a_reader_fails_at_the_end_and_stays_failed(void **state)
+static void test_a_reader_fails_at_the_end_and_stays_failed(void **)
 {
     struct reader reader = {.rest = bytes_of("abc", 3)};
 
-    (void)state;
     assert_int_equal(reader_u32(&reader), 0);
     assert_true(reader.failed);
     assert_int_equal(reader_u8(&reader), 0); /* though there is a byte */
@@ -123,12 +115,11 @@ static void test_a_reader_fails_at_the_end_and_stays_failed(void **state)
     assert_true(reader.failed);
 }
 
-static void test_a_reader_gives_views_into_its_input(void **state)
+static void test_a_reader_gives_views_into_its_input(void **)
 {
     static const char input[] = "abc";
     struct reader reader = {.rest = bytes_of(input, 3)};
 
-    (void)state;
     assert_ptr_equal(reader_bytes(&reader, 1).data, input);
     assert_ptr_equal(reader_bytes(&reader, 2).data, input + 1);
     assert_int_equal(reader_bytes(&reader, 0).size, 0);
@@ -138,11 +129,10 @@ static void test_a_reader_gives_views_into_its_input(void **state)
 }
 
 /* Their arguments may read a clock or consume input. */
-static void test_min_and_max_evaluate_each_argument_once(void **state)
+static void test_min_and_max_evaluate_each_argument_once(void **)
 {
     uint64_t calls = 0;
 
-    (void)state;
     assert_int_equal(MIN(++calls, UINT64_MAX), 1);
     assert_int_equal(MIN(UINT64_MAX, ++calls), 2);
     assert_int_equal(MAX(++calls, 0U), 3);

@@ -19,12 +19,11 @@ static uint64_t environment(const char *name, uint64_t otherwise)
     return text ? strtoull(text, NULL, 0) : otherwise;
 }
 
-static void test_no_random_history_breaks_causality(void **state)
+static void test_no_random_history_breaks_causality(void **)
 {
     uint64_t seed = environment("SEED", 1);
     uint64_t count = environment("HISTORIES", HISTORIES);
 
-    (void)state;
     print_message("%" PRIu64 " histories from SEED=%" PRIu64 "\n", count, seed);
     for (uint64_t end = seed + count; seed != end; seed++) {
         unsigned violations = history_run(seed, MUTANT_NONE, count == 1);
@@ -58,11 +57,10 @@ static const struct planted {
     [MUTANT_JOIN_BY_TIMESTAMP] = {"join by timestamp", FALSE_OVERWRITE | JOIN_BREAKS_ITS_LAWS},
 };
 
-static void test_every_checker_has_a_mutant(void **state)
+static void test_every_checker_has_a_mutant(void **)
 {
     unsigned caught = 0;
 
-    (void)state;
     for (unsigned mutant = MUTANT_NONE + 1; mutant < MUTANT_COUNT; mutant++) {
         unsigned expected = planted[mutant].caught_by;
         unsigned violations = 0;
@@ -77,9 +75,8 @@ static void test_every_checker_has_a_mutant(void **state)
     assert_int_equal(caught, VIOLATIONS_ALL);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return hash_start();
 }
 

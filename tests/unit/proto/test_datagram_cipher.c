@@ -237,14 +237,13 @@ static void test_a_refusal_says_why_and_names_the_keys(void **state)
     }
 }
 
-static void test_what_is_no_refusal_is_told(void **state)
+static void test_what_is_no_refusal_is_told(void **)
 {
     static const uint8_t wrong[][8] = {{0x81, 3, 1, 1, 2, 3, 4},   {0x82, 0, 1, 1, 2, 3, 4},
                                        {0x82, 5, 1, 1, 2, 3, 4},   {0x82, 3, 2, 1, 2, 3, 4},
                                        {0x82, 3, 255, 1, 2, 3, 4}, {0x82, 3, 0, 1, 2, 3, 4}};
     struct seal_refusal refusal = {.outcome = 77};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(wrong); i++)
         assert_false(seal_refusal_read(bytes_of(wrong[i], 7), &refusal));
     for (size_t size = 0; size < 7; size++)

@@ -22,11 +22,10 @@ static void put_expiring(struct object *object, struct actor actor, uint8_t flag
                                  .value = bytes_of_string("expiring")});
 }
 
-static void test_no_join_brings_the_bytes_back(void **state)
+static void test_no_join_brings_the_bytes_back(void **)
 {
     static const uint8_t kinds[] = {0, VERSION_NAMED, VERSION_NAMED | VERSION_RETRY, NAMED_LWW};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(kinds); i++) {
         CLEANUP(object_fini) struct object whole = {0}, reclaimed = {0};
         const struct request_id id = named(1);
@@ -51,9 +50,8 @@ static void test_no_join_brings_the_bytes_back(void **state)
     }
 }
 
-static void test_an_emptied_last_write_hides_older_ones_only(void **state)
+static void test_an_emptied_last_write_hides_older_ones_only(void **)
 {
-    (void)state;
     for (uint64_t stamp = 4; stamp <= 6; stamp++) {
         CLEANUP(object_fini) struct object object = {0}, rival = {0};
         const struct version *shown[SHOWN_MAX];
@@ -67,11 +65,10 @@ static void test_an_emptied_last_write_hides_older_ones_only(void **state)
     }
 }
 
-static void test_a_second_use_of_an_id_outlives_the_first(void **state)
+static void test_a_second_use_of_an_id_outlives_the_first(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
 
-    (void)state;
     put_expiring(&object, actor_a, VERSION_NAMED, 0);
     put_expiring(&object, actor_a, VERSION_NAMED, 0);
     object.versions[1].expires_ms = 0;
@@ -80,12 +77,11 @@ static void test_a_second_use_of_an_id_outlives_the_first(void **state)
 }
 
 /* Release 0.15 adds a dummy id to its copy when it drops an expired `lww` value. */
-static void test_a_copy_that_0_15_has_emptied_wins_once(void **state)
+static void test_a_copy_that_0_15_has_emptied_wins_once(void **)
 {
     const struct request_id dummy = request_id_trace(&(struct request_id){0}, 1);
     CLEANUP(object_fini) struct object ours = {0}, theirs = {0};
 
-    (void)state;
     put_expiring(&ours, actor_a, NAMED_LWW, 5);
     assert_true(object_reclaim(&ours, EXPIRES_MS));
     assert_int_equal(ours.dead_count, 0);

@@ -77,11 +77,10 @@ static uint64_t version_of(const struct buffer *formers, size_t early, struct by
     return former_outcome(&best, &homes).version;
 }
 
-static void test_the_highest_of_each_owners_first_reports_wins(void **state)
+static void test_the_highest_of_each_owners_first_reports_wins(void **)
 {
     CLEANUP(buffer_fini) struct buffer formers = {0};
 
-    (void)state;
     add(&formers, (struct report){.member = 1, .step = 3, .name = GUEST});
     add(&formers, (struct report){.member = 2, .step = 5, .name = GUEST});
     add(&formers, (struct report){.member = 1, .step = 9, .name = GUEST});
@@ -104,30 +103,27 @@ static uint64_t guest_after(struct report first, struct report second)
     return version_of(&formers, formers.size, GUEST);
 }
 
-static void test_a_pending_change_counts_if_the_newest_home_has_decided_it(void **state)
+static void test_a_pending_change_counts_if_the_newest_home_has_decided_it(void **)
 {
     const struct report decided = {.step = 7, .decided_version = 5};
 
-    (void)state;
     assert_int_equal(guest_after((struct report){.step = 6}, decided), 5);
     assert_int_equal(guest_after(decided, (struct report){.step = 6}), 5);
     assert_int_equal(guest_after(decided, (struct report){.step = 8}), 4);
 }
 
-static void test_the_intent_of_a_late_lock_does_not_count(void **state)
+static void test_the_intent_of_a_late_lock_does_not_count(void **)
 {
     const struct report decided_before = {.step = 7, .decided_version = 4};
 
-    (void)state;
     assert_int_equal(guest_after(decided_before, decided_before), 4);
 }
 
-static void test_a_late_report_of_a_home_changes_neither_it_nor_its_guests(void **state)
+static void test_a_late_report_of_a_home_changes_neither_it_nor_its_guests(void **)
 {
     CLEANUP(buffer_fini) struct buffer formers = {0};
     size_t early;
 
-    (void)state;
     add(&formers, (struct report){1, 6, HOME, .is_home = true});
     add(&formers, (struct report){1, 4, GUEST, HOME, .intent_version = 5});
     early = formers.size;

@@ -19,18 +19,13 @@ struct client {
 
 static struct gateway gateway;
 
-static bool open_tenant(struct gateway *owner, struct gateway_tenant *tenant, const char *token)
+static bool open_tenant(struct gateway *, struct gateway_tenant *, const char *)
 {
-    (void)owner;
-    (void)tenant;
-    (void)token;
     return true;
 }
 
-static void close_tenant(struct gateway *owner, struct gateway_tenant *tenant)
+static void close_tenant(struct gateway *, struct gateway_tenant *)
 {
-    (void)owner;
-    (void)tenant;
 }
 
 static bool flush(struct gateway_connection *connection)
@@ -49,13 +44,12 @@ static void hang_up(struct gateway_connection *connection)
     ((struct client *)connection->socket)->connection = NULL;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
     static const struct gateway_driver driver = {
         .open = open_tenant, .close = close_tenant, .flush = flush, .hang_up = hang_up};
     static const struct gateway_settings settings = {.connections_max = 1000};
 
-    (void)state;
     gateway_init(&gateway, &settings, &driver);
     gateway.now_us = SECOND;
     return 0;
@@ -91,12 +85,11 @@ static void send_text(struct client *client, const char *text)
 
 static const char large_put[] = "PUT /v1/keys/b/k HTTP/1.0\r\nContent-Length: 8000000\r\n\r\n";
 
-static void test_slow_clients_are_closed_and_idle_or_steady_ones_are_not(void **state)
+static void test_slow_clients_are_closed_and_idle_or_steady_ones_are_not(void **)
 {
     static const uint8_t piece[40000];
     struct client idle, drips, steady, stalls, deaf;
 
-    (void)state;
     dial(&idle);
     dial(&drips);
     dial(&steady);
@@ -136,11 +129,10 @@ static void hold(struct client *client, size_t size)
 static const char asks_to_put[] =
     "PUT /v1/keys/b/k HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 8000000\r\n\r\n";
 
-static void test_a_large_request_waits_for_memory_and_small_ones_go_on(void **state)
+static void test_a_large_request_waits_for_memory_and_small_ones_go_on(void **)
 {
     struct client hoards, large, late, small;
 
-    (void)state;
     dial(&hoards);
     dial(&large);
     dial(&late);
@@ -168,11 +160,10 @@ static void test_a_large_request_waits_for_memory_and_small_ones_go_on(void **st
 }
 
 /* An MGET gets room for one value outside its turn, while it waits for room for several others. */
-static void test_a_small_grant_does_not_end_the_wait_for_a_large_one(void **state)
+static void test_a_small_grant_does_not_end_the_wait_for_a_large_one(void **)
 {
     struct client hoards, large;
 
-    (void)state;
     dial(&hoards);
     dial(&large);
     hold(&hoards, (size_t)400 * MIB);
@@ -184,11 +175,10 @@ static void test_a_small_grant_does_not_end_the_wait_for_a_large_one(void **stat
     gateway_fini(&gateway);
 }
 
-static void test_a_long_head_waits_for_memory_too(void **state)
+static void test_a_long_head_waits_for_memory_too(void **)
 {
     struct client hoards, wordy;
 
-    (void)state;
     dial(&hoards);
     dial(&wordy);
     hold(&hoards, (size_t)480 * MIB);
@@ -205,11 +195,10 @@ static void test_a_long_head_waits_for_memory_too(void **state)
     gateway_fini(&gateway);
 }
 
-static void test_a_stalled_client_is_closed_early_only_if_others_wait(void **state)
+static void test_a_stalled_client_is_closed_early_only_if_others_wait(void **)
 {
     struct client hoards, large;
 
-    (void)state;
     dial(&hoards);
     dial(&large);
     hold(&hoards, (size_t)400 * MIB);
@@ -222,11 +211,10 @@ static void test_a_stalled_client_is_closed_early_only_if_others_wait(void **sta
     gateway_fini(&gateway);
 }
 
-static void test_past_the_budget_only_the_largest_connection_is_closed(void **state)
+static void test_past_the_budget_only_the_largest_connection_is_closed(void **)
 {
     struct client larger, large, probe;
 
-    (void)state;
     dial(&larger);
     dial(&large);
     dial(&probe);
@@ -250,14 +238,13 @@ static enum gateway_login log_in(struct client *client, unsigned number)
     return gateway_login(client->connection, bytes_of_string(token));
 }
 
-static void test_wrong_tokens_displace_no_good_one(void **state)
+static void test_wrong_tokens_displace_no_good_one(void **)
 {
     static struct client clients[GATEWAY_TENANTS_MAX + 1];
     struct client *last = &clients[GATEWAY_TENANTS_MAX];
     struct gateway_tenant *good;
     unsigned tried = 0;
 
-    (void)state;
     dial(last);
     assert_int_equal(log_in(last, 0), GATEWAY_LOGIN_OK);
     good = last->connection->tenant;

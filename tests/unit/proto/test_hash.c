@@ -14,11 +14,10 @@ static const uint8_t counting[HASH_KEY_SIZE] = {0, 1, 2,  3,  4,  5,  6,  7,
                                                 8, 9, 10, 11, 12, 13, 14, 15};
 
 /* Vectors of the SipHash paper and its reference code: key 00..0f, input 00..0e or none. */
-static void test_hashes_match_the_public_vectors(void **state)
+static void test_hashes_match_the_public_vectors(void **)
 {
     struct hash128 wide;
 
-    (void)state;
     assert_int_equal(hash64(counting, bytes_of(counting, VECTOR_SIZE)),
                      UINT64_C(0xa129ca6149be45e5));
     assert_int_equal(hash64(counting, bytes_of(NULL, 0)), UINT64_C(0x726fdb47dd0e0e31));
@@ -39,12 +38,11 @@ static void check_against_sodium(const uint8_t *key, struct bytes bytes)
     assert_true(wide.high == bytes_load64(expected + 8));
 }
 
-static void test_hashes_match_those_of_libsodium(void **state)
+static void test_hashes_match_those_of_libsodium(void **)
 {
     struct prng prng = {.state = 3};
     uint8_t key[HASH_KEY_SIZE], data[300];
 
-    (void)state;
     for (size_t size = 0; size <= sizeof(data); size++) {
         for (size_t i = 0; i < sizeof(key); i++)
             key[i] = (uint8_t)prng_next(&prng);
@@ -54,12 +52,11 @@ static void test_hashes_match_those_of_libsodium(void **state)
     }
 }
 
-static void test_pieces_hash_like_the_whole(void **state)
+static void test_pieces_hash_like_the_whole(void **)
 {
     uint8_t data[24];
     struct hash128 whole;
 
-    (void)state;
     for (unsigned i = 0; i < sizeof(data); i++)
         data[i] = (uint8_t)(i * 7);
     whole = hash128(counting, bytes_of(data, sizeof(data)));
@@ -81,19 +78,17 @@ static void test_pieces_hash_like_the_whole(void **state)
 }
 
 /* BLAKE2b with 16 bytes of output, of which the first 8. */
-static void test_digests_match_public_values(void **state)
+static void test_digests_match_public_values(void **)
 {
-    (void)state;
     assert_int_equal(digest64(bytes_of(NULL, 0)), UINT64_C(0x40bdefd94169e6ca));
     assert_int_equal(digest64(bytes_of_string("abc")), UINT64_C(0x2b8d2bc691b74acf));
 }
 
-static void test_the_ring_position_hashes_length_bucket_and_key(void **state)
+static void test_the_ring_position_hashes_length_bucket_and_key(void **)
 {
     static const char input[] = "\x02"
                                 "bukey";
 
-    (void)state;
     assert_int_equal(ring_position(counting, bytes_of_string("bu"), bytes_of_string("key")),
                      hash64(counting, bytes_of_string(input)));
     assert_int_not_equal(ring_position(counting, bytes_of_string("bu"), bytes_of_string("key")),
@@ -102,13 +97,12 @@ static void test_the_ring_position_hashes_length_bucket_and_key(void **state)
                      hash64(counting, bytes_of("", 1)));
 }
 
-static void test_keys_depend_on_name_and_cluster_key(void **state)
+static void test_keys_depend_on_name_and_cluster_key(void **)
 {
     static const uint8_t one[CLUSTER_KEY_SIZE] = {1};
     static const uint8_t two[CLUSTER_KEY_SIZE] = {2};
     struct cluster_keys keys[5] = {0};
 
-    (void)state;
     cluster_keys_derive(&keys[0], bytes_of_string("a"), one);
     cluster_keys_derive(&keys[1], bytes_of_string("b"), one);
     cluster_keys_derive(&keys[2], bytes_of_string("a"), two);
@@ -126,20 +120,18 @@ static void test_keys_depend_on_name_and_cluster_key(void **state)
     assert_int_equal(keys[0].contexts[0].id, keys[4].contexts[0].id);
 }
 
-static void test_the_derived_keys_differ_from_each_other(void **state)
+static void test_the_derived_keys_differ_from_each_other(void **)
 {
     struct cluster_keys keys;
 
-    (void)state;
     cluster_keys_derive(&keys, bytes_of_string("a"), NULL);
     assert_memory_not_equal(keys.ring_seed, keys.tree_key, HASH_KEY_SIZE);
     assert_memory_not_equal(keys.ring_seed, keys.contexts[0].key, HASH_KEY_SIZE);
     assert_memory_not_equal(keys.tree_key, keys.contexts[0].key, HASH_KEY_SIZE);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return hash_start();
 }
 

@@ -9,9 +9,8 @@
 
 #include <cmocka.h>
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return hash_start();
 }
 
@@ -22,12 +21,11 @@ static void make(struct identity *identity, const char *name, uint8_t secret)
     assert_int_equal(identity_init(identity, name, secret_key), 0);
 }
 
-static void test_reads_what_it_wrote(void **state)
+static void test_reads_what_it_wrote(void **)
 {
     struct identity made, read;
     struct buffer text = {0};
 
-    (void)state;
     make(&made, "node-1", 1);
     identity_encode(&made, &text);
     assert_int_equal(identity_decode(buffer_bytes(&text), &read), 0);
@@ -38,33 +36,30 @@ static void test_reads_what_it_wrote(void **state)
     buffer_fini(&text);
 }
 
-static void test_the_id_is_the_digest_of_the_public_key(void **state)
+static void test_the_id_is_the_digest_of_the_public_key(void **)
 {
     struct identity identity;
 
-    (void)state;
     make(&identity, "a", 1);
     assert_int_equal(identity.node_id, digest64(bytes_of(identity.public_key, IDENTITY_KEY_SIZE)));
     assert_int_not_equal(identity.node_id, 0);
 }
 
-static void test_another_secret_is_another_node(void **state)
+static void test_another_secret_is_another_node(void **)
 {
     struct identity a, b;
 
-    (void)state;
     make(&a, "same", 1);
     make(&b, "same", 2);
     assert_memory_not_equal(a.public_key, b.public_key, IDENTITY_KEY_SIZE);
     assert_int_not_equal(a.node_id, b.node_id);
 }
 
-static void test_any_damage_is_noticed(void **state)
+static void test_any_damage_is_noticed(void **)
 {
     struct identity identity, read;
     struct buffer text = {0};
 
-    (void)state;
     make(&identity, "node-1", 1);
     identity_encode(&identity, &text);
     for (size_t i = 0; i < text.size * 8; i++) {
@@ -79,11 +74,10 @@ static void test_any_damage_is_noticed(void **state)
     buffer_fini(&text);
 }
 
-static void test_hexadecimal_digits_are_all_or_nothing(void **state)
+static void test_hexadecimal_digits_are_all_or_nothing(void **)
 {
     uint8_t bytes[2] = {0};
 
-    (void)state;
     assert_true(hex_decode(bytes_of_string("0aFf"), bytes, 2));
     assert_memory_equal(bytes, "\x0a\xff", 2);
     assert_false(hex_decode(bytes_of_string("0aF"), bytes, 2));

@@ -11,9 +11,8 @@
 static const char first_line[] =
     "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n";
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return hash_start();
 }
 
@@ -55,12 +54,11 @@ static void assert_hex(const uint8_t *bytes, const char *digits)
 }
 
 /* Computed with another implementation of BLAKE2b. */
-static void test_derives_what_the_document_says(void **state)
+static void test_derives_what_the_document_says(void **)
 {
     struct key_ring ring;
     unsigned line;
 
-    (void)state;
     assert_int_equal(decode(first_line, &ring, &line), 0);
     assert_int_equal(ring.at[0].id, 0x4ce2680f);
     assert_hex(ring.at[0].link_psk,
@@ -73,11 +71,10 @@ static void test_derives_what_the_document_says(void **state)
                "9058ee56d117b03f0265dc909b246b3157aa949bd5e36b56824bca466423e585");
 }
 
-static void test_the_first_key_is_the_primary_until_another_is_used(void **state)
+static void test_the_first_key_is_the_primary_until_another_is_used(void **)
 {
     struct key_ring ring = ring_of(4);
 
-    (void)state;
     assert_order(&ring, "1234");
     assert_int_equal(key_ring_use(&ring, ring.at[2].id), 0);
     assert_order(&ring, "3124");
@@ -89,12 +86,11 @@ static void test_the_first_key_is_the_primary_until_another_is_used(void **state
     assert_order(&ring, "4312");
 }
 
-static void test_the_primary_is_never_removed(void **state)
+static void test_the_primary_is_never_removed(void **)
 {
     struct key_ring ring = ring_of(3);
     uint32_t id = ring.at[1].id;
 
-    (void)state;
     assert_int_equal(key_ring_remove(&ring, ring.at[0].id), KEY_RING_E_PRIMARY);
     assert_int_equal(key_ring_remove(&ring, id), 0);
     assert_order(&ring, "13");
@@ -105,12 +101,11 @@ static void test_the_primary_is_never_removed(void **state)
     assert_order(&ring, "1");
 }
 
-static void test_nothing_is_left_of_a_removed_key(void **state)
+static void test_nothing_is_left_of_a_removed_key(void **)
 {
     static const struct ring_key none;
     struct key_ring ring = ring_of(3);
 
-    (void)state;
     assert_int_equal(key_ring_remove(&ring, ring.at[1].id), 0);
     assert_memory_equal(&ring.at[2], &none, sizeof(none));
     key_ring_fini(&ring);
@@ -118,21 +113,19 @@ static void test_nothing_is_left_of_a_removed_key(void **state)
     assert_int_equal(ring.count, 0);
 }
 
-static void test_finds_each_key_by_its_id(void **state)
+static void test_finds_each_key_by_its_id(void **)
 {
     struct key_ring ring = ring_of(4);
 
-    (void)state;
     for (unsigned i = 0; i < 4; i++)
         assert_ptr_equal(key_ring_find(&ring, ring.at[i].id), &ring.at[i]);
     assert_null(key_ring_find(&ring, ring.at[0].id ^ 1));
 }
 
-static void test_refuses_a_key_twice_too_many_or_of_zeroes(void **state)
+static void test_refuses_a_key_twice_too_many_or_of_zeroes(void **)
 {
     struct key_ring ring = ring_of(3);
 
-    (void)state;
     assert_int_equal(add(&ring, 2), KEY_RING_E_PRESENT);
     assert_int_equal(add(&ring, 0), KEY_RING_E_MALFORMED);
     assert_int_equal(add(&ring, 4), 0);
@@ -141,21 +134,19 @@ static void test_refuses_a_key_twice_too_many_or_of_zeroes(void **state)
     assert_order(&ring, "1234");
 }
 
-static void test_keys_differ_by_purpose(void **state)
+static void test_keys_differ_by_purpose(void **)
 {
     struct key_ring ring = ring_of(1);
 
-    (void)state;
     assert_memory_not_equal(ring.at[0].link_psk, ring.at[0].datagram_key, KEY_RING_DERIVED_SIZE);
     assert_memory_not_equal(ring.at[0].link_psk, ring.at[0].secret, KEY_RING_DERIVED_SIZE);
     assert_memory_not_equal(ring.at[0].datagram_key, ring.at[0].secret, KEY_RING_DERIVED_SIZE);
 }
 
-static void test_insecure_rings_keep_clusters_apart(void **state)
+static void test_insecure_rings_keep_clusters_apart(void **)
 {
     struct key_ring a, b, again;
 
-    (void)state;
     key_ring_insecure(&a, bytes_of_string("one"));
     key_ring_insecure(&b, bytes_of_string("two"));
     key_ring_insecure(&again, bytes_of_string("one"));
@@ -163,13 +154,12 @@ static void test_insecure_rings_keep_clusters_apart(void **state)
     assert_memory_equal(&a, &again, sizeof(a));
 }
 
-static void test_reads_what_it_wrote(void **state)
+static void test_reads_what_it_wrote(void **)
 {
     struct key_ring ring = ring_of(4), read;
     struct buffer text = {0};
     unsigned line;
 
-    (void)state;
     assert_int_equal(key_ring_use(&ring, ring.at[3].id), 0);
     key_ring_encode(&ring, &text);
     assert_int_equal(text.size, 4 * 65);
@@ -178,12 +168,11 @@ static void test_reads_what_it_wrote(void **state)
     buffer_fini(&text);
 }
 
-static void test_reads_what_people_write(void **state)
+static void test_reads_what_people_write(void **)
 {
     struct key_ring ring, expected;
     unsigned line;
 
-    (void)state;
     assert_int_equal(decode(first_line, &expected, &line), 0);
     assert_int_equal(
         decode("# of 2026\n\n"
@@ -198,7 +187,7 @@ static void test_reads_what_people_write(void **state)
     assert_memory_equal(&ring, &expected, sizeof(ring));
 }
 
-static void test_names_the_line_that_is_wrong(void **state)
+static void test_names_the_line_that_is_wrong(void **)
 {
     static const struct {
         const char *text;
@@ -221,7 +210,6 @@ static void test_names_the_line_that_is_wrong(void **state)
          KEY_RING_E_PRESENT, 3},
     };
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
         struct key_ring ring = ring_of(1);
         unsigned line = 99;
@@ -232,13 +220,12 @@ static void test_names_the_line_that_is_wrong(void **state)
     }
 }
 
-static void test_five_keys_are_too_many(void **state)
+static void test_five_keys_are_too_many(void **)
 {
     struct key_ring ring = ring_of(4);
     struct buffer text = {0};
     unsigned line;
 
-    (void)state;
     key_ring_encode(&ring, &text);
     buffer_append(&text, first_line, sizeof(first_line) - 1);
     assert_int_equal(key_ring_decode(buffer_bytes(&text), &ring, &line), KEY_RING_E_FULL);

@@ -46,11 +46,10 @@ static void assert_packed(struct buffer *buffer, struct bytes expected)
     buffer_clear(buffer);
 }
 
-static void test_writers_take_the_shortest_form(void **state)
+static void test_writers_take_the_shortest_form(void **)
 {
     struct buffer buffer = {0};
 
-    (void)state;
     pack_nil(&buffer);
     pack_bool(&buffer, true);
     pack_bool(&buffer, false);
@@ -105,11 +104,10 @@ static struct bytes example(unsigned first, uint8_t *data)
     return bytes_of(data, size);
 }
 
-static void test_finds_the_end_of_every_type(void **state)
+static void test_finds_the_end_of_every_type(void **)
 {
     uint8_t data[64];
 
-    (void)state;
     for (unsigned first = 0; first <= 0xff; first++) {
         struct bytes value = example(first, data);
         size_t size = 0;
@@ -145,11 +143,10 @@ static bool read_over(struct reader *reader)
     return true;
 }
 
-static void test_reads_what_scanning_finds(void **state)
+static void test_reads_what_scanning_finds(void **)
 {
     uint8_t data[64];
 
-    (void)state;
     for (unsigned first = 0; first <= 0xff; first++) {
         struct bytes value = example(first, data);
         struct reader reader = {.rest = value};
@@ -173,11 +170,10 @@ static struct packed first_of(struct bytes bytes)
     return value;
 }
 
-static void test_reads_values_in_any_form(void **state)
+static void test_reads_values_in_any_form(void **)
 {
     struct packed value = first_of(BYTES(0xcd, 1, 2));
 
-    (void)state;
     assert_int_equal(value.type, PACKED_UINT);
     assert_int_equal(value.number, 0x0102);
     value = first_of(BYTES(0xd1, 1, 2)); /* signed, but not below 0 */
@@ -200,9 +196,8 @@ static void test_reads_values_in_any_form(void **state)
     assert_int_equal(first_of(BYTES(0xc3)).number, 1);
 }
 
-static void test_never_asks_for_less_than_what_was_announced(void **state)
+static void test_never_asks_for_less_than_what_was_announced(void **)
 {
-    (void)state;
     assert_needs(bytes_of(NULL, 0), &small, 1);
     assert_needs(BYTES(0x94), &small, 5);             /* an array of four */
     assert_needs(BYTES(0x94, 0x00, 0x01), &small, 5); /* two of them here */
@@ -213,16 +208,14 @@ static void test_never_asks_for_less_than_what_was_announced(void **state)
     assert_needs(BYTES(0xdb, 0, 0, 0, 30), &small, 35);
 }
 
-static void test_refuses_what_no_message_has(void **state)
+static void test_refuses_what_no_message_has(void **)
 {
-    (void)state;
     assert_refused(BYTES(0xc1), &small, "the byte 0xc1, which no message has");
     assert_refused(BYTES(0x92, 0x00, 0xc1), &small, "the byte 0xc1, which no message has");
 }
 
-static void test_refuses_by_the_header_alone(void **state)
+static void test_refuses_by_the_header_alone(void **)
 {
-    (void)state;
     assert_whole(BYTES(0x99, 0, 0, 0, 0, 0, 0, 0, 0, 0), &small);
     assert_refused(BYTES(0x9a), &small, "too many values");
     assert_refused(BYTES(0x85), &small, "too many values");
@@ -236,9 +229,8 @@ static void test_refuses_by_the_header_alone(void **state)
     assert_refused(BYTES(0xc9, 0xff, 0xff, 0xff, 0xff, 0), &scan_answer, "too large");
 }
 
-static void test_refuses_nesting_past_the_limit(void **state)
+static void test_refuses_nesting_past_the_limit(void **)
 {
-    (void)state;
     assert_whole(BYTES(0x91, 0x91, 0x91, 0), &small);
     assert_refused(BYTES(0x91, 0x91, 0x91, 0x91), &small, "nested too deeply");
     assert_refused(BYTES(0x91, 0x91, 0x91, 0x90), &small, "nested too deeply");
@@ -278,20 +270,18 @@ static uint64_t cost_per_byte(unsigned tail)
     return calls * 256 / size;
 }
 
-static void test_an_adversary_cannot_make_scanning_costly(void **state)
+static void test_an_adversary_cannot_make_scanning_costly(void **)
 {
-    (void)state;
     for (unsigned tail = 1; tail <= 255; tail++)
         assert_in_range(cost_per_byte(tail), 0, 16);
 }
 
-static void test_the_longest_chain_of_headers_takes_two_calls_a_level(void **state)
+static void test_the_longest_chain_of_headers_takes_two_calls_a_level(void **)
 {
     uint8_t data[64] = {0};
     size_t size = 0, needed = 1, calls = 0;
     int r = SCAN_E_MORE;
 
-    (void)state;
     for (unsigned level = 0; level < 8; level++) {
         data[5 * level] = 0xdd;
         data[5 * level + 4] = 1;
@@ -308,12 +298,11 @@ static void test_the_longest_chain_of_headers_takes_two_calls_a_level(void **sta
     assert_int_equal(calls, 17);
 }
 
-static void test_random_bytes_are_judged_within_bounds(void **state)
+static void test_random_bytes_are_judged_within_bounds(void **)
 {
     struct prng prng = {.state = 7};
     uint8_t data[40];
 
-    (void)state;
     for (unsigned round = 0; round < 20000; round++) {
         size_t given = prng_below(&prng, sizeof(data) + 1);
         size_t size = 0;
@@ -329,9 +318,8 @@ static void test_random_bytes_are_judged_within_bounds(void **state)
     }
 }
 
-static void test_limits_leave_room_for_what_is_allowed(void **state)
+static void test_limits_leave_room_for_what_is_allowed(void **)
 {
-    (void)state;
     assert_int_equal(scan_frame.size_max, FRAME_SIZE_MAX);
     assert_true(scan_request.size_max >
                 (8 << 20) + CONTEXT_TOKEN_PLAIN_SIZE_MAX + KEY_SIZE_MAX + BUCKET_SIZE_MAX + 512);
@@ -340,9 +328,8 @@ static void test_limits_leave_room_for_what_is_allowed(void **state)
     assert_int_equal(scan_request.depth_max, 8);
 }
 
-static void test_a_counted_map_has_the_bytes_of_an_announced_one(void **state)
+static void test_a_counted_map_has_the_bytes_of_an_announced_one(void **)
 {
-    (void)state;
     for (uint32_t count = 0; count < 20; count++) {
         CLEANUP(buffer_fini) struct buffer entries = {0}, announced = {0}, counted = {0};
         size_t map;
@@ -363,11 +350,10 @@ static void test_a_counted_map_has_the_bytes_of_an_announced_one(void **state)
     }
 }
 
-static void test_a_map_writer_gives_the_bytes_of_an_announced_map(void **state)
+static void test_a_map_writer_gives_the_bytes_of_an_announced_map(void **)
 {
     static const uint32_t counts[] = {0, 1, 13, 14, 15, 16, UINT16_MAX - 2, UINT16_MAX - 1};
 
-    (void)state;
     for (unsigned k = 0; k < ARRAY_SIZE(counts); k++) {
         CLEANUP(buffer_fini) struct buffer other = {0}, announced = {0}, written = {0};
         struct map_writer map;

@@ -113,11 +113,10 @@ static void check_damage(const struct noise *reader, struct buffer *bytes,
     assert_int_equal(take(reader, buffer_bytes(bytes)), NOISE_E_DAMAGED);
 }
 
-static void test_any_damage_to_a_handshake_is_noticed(void **state)
+static void test_any_damage_to_a_handshake_is_noticed(void **)
 {
     struct pair pair;
 
-    (void)state;
     for (unsigned target = 0; target < 3; target++) {
         struct buffer message = {0};
 
@@ -131,12 +130,11 @@ static void test_any_damage_to_a_handshake_is_noticed(void **state)
     }
 }
 
-static void test_a_handshake_message_can_be_too_long(void **state)
+static void test_a_handshake_message_can_be_too_long(void **)
 {
     uint8_t *bytes = test_calloc(1, NOISE_MESSAGE_SIZE_MAX + 1);
     struct pair pair;
 
-    (void)state;
     bytes[0] = 9; /* a point like any other */
     pair_init(&pair, NOISE_XX);
     assert_int_equal(read_copy(&pair.responder, bytes_of(bytes, NOISE_MESSAGE_SIZE_MAX)), 0);
@@ -145,12 +143,11 @@ static void test_a_handshake_message_can_be_too_long(void **state)
     test_free(bytes);
 }
 
-static void test_the_longest_payload_fits_a_message(void **state)
+static void test_the_longest_payload_fits_a_message(void **)
 {
     uint8_t *bytes = test_calloc(1, NOISE_PAYLOAD_SIZE_MAX);
     struct pair pair;
 
-    (void)state;
     pair_init(&pair, NOISE_XXPSK3);
     while (noise_turn(&pair.responder) != NOISE_DONE) {
         struct noise *reader = reader_of(&pair);
@@ -166,12 +163,11 @@ static void test_the_longest_payload_fits_a_message(void **state)
     test_free(bytes);
 }
 
-static void test_another_psk_is_noticed_at_the_third_message(void **state)
+static void test_another_psk_is_noticed_at_the_third_message(void **)
 {
     struct noise_config config = config_of(NOISE_XXPSK3, false);
     struct pair pair;
 
-    (void)state;
     pair_init(&pair, NOISE_XXPSK3);
     config.psk = other_psk;
     noise_init(&pair.responder, &config);
@@ -180,25 +176,23 @@ static void test_another_psk_is_noticed_at_the_third_message(void **state)
     assert_int_equal(pass_message(&pair), NOISE_E_DAMAGED);
 }
 
-static void test_another_psk_is_noticed_at_once_where_it_comes_first(void **state)
+static void test_another_psk_is_noticed_at_once_where_it_comes_first(void **)
 {
     struct noise_config config = config_of(NOISE_NNPSK0, false);
     struct pair pair;
 
-    (void)state;
     pair_init(&pair, NOISE_NNPSK0);
     config.psk = other_psk;
     noise_init(&pair.responder, &config);
     assert_int_equal(pass_message(&pair), NOISE_E_DAMAGED);
 }
 
-static void test_the_psk_may_come_late(void **state)
+static void test_the_psk_may_come_late(void **)
 {
     struct noise_config initiator = config_of(NOISE_XXPSK3, true);
     struct noise_config responder = config_of(NOISE_XXPSK3, false);
     struct pair pair;
 
-    (void)state;
     initiator.psk = responder.psk = NULL;
     noise_init(&pair.initiator, &initiator);
     noise_init(&pair.responder, &responder);
@@ -210,7 +204,7 @@ static void test_the_psk_may_come_late(void **state)
     assert_int_equal(noise_turn(&pair.responder), NOISE_DONE);
 }
 
-static void test_another_prologue_is_noticed(void **state)
+static void test_another_prologue_is_noticed(void **)
 {
     static const struct {
         enum noise_pattern pattern;
@@ -218,7 +212,6 @@ static void test_another_prologue_is_noticed(void **state)
     } cases[] = {{NOISE_XXPSK3, 0}, {NOISE_XX, 1}, {NOISE_NNPSK0, 0}};
     struct pair pair;
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
         struct noise_config config = config_of(cases[i].pattern, false);
 
@@ -241,9 +234,8 @@ static const uint8_t low_order[][NOISE_KEY_SIZE] = {
      0xb1, 0xfd, 0x86, 0x62, 0x05, 0x16, 0x5f, 0x49, 0xb8, 0x00},
 };
 
-static void test_a_key_that_shares_no_secret_is_refused_when_writing(void **state)
+static void test_a_key_that_shares_no_secret_is_refused_when_writing(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(low_order); i++) {
         struct buffer payload = {0}, message = {0};
         struct pair pair;
@@ -261,9 +253,8 @@ static void test_a_key_that_shares_no_secret_is_refused_when_writing(void **stat
     }
 }
 
-static void test_a_key_that_shares_no_secret_is_refused_when_reading(void **state)
+static void test_a_key_that_shares_no_secret_is_refused_when_reading(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(low_order); i++) {
         struct buffer message = {0};
         struct pair pair;
@@ -296,12 +287,11 @@ static void check_no_secret_of_the_handshake(const struct noise *noise)
     assert_true(all_zero(&noise->cipher, sizeof(noise->cipher)));
 }
 
-static void test_secrets_do_not_outlive_their_use(void **state)
+static void test_secrets_do_not_outlive_their_use(void **)
 {
     struct buffer payload = {0};
     struct pair pair;
 
-    (void)state;
     shake_hands(&pair, NOISE_XXPSK3);
     check_no_secret_of_the_handshake(&pair.initiator);
     check_no_secret_of_the_handshake(&pair.responder);
@@ -321,12 +311,11 @@ static void test_secrets_do_not_outlive_their_use(void **state)
     buffer_fini(&payload);
 }
 
-static void test_any_damage_to_a_record_is_noticed(void **state)
+static void test_any_damage_to_a_record_is_noticed(void **)
 {
     struct buffer record = {0};
     struct pair pair;
 
-    (void)state;
     shake_hands(&pair, NOISE_XXPSK3);
     assert_int_equal(noise_seal(&pair.initiator, bytes_of_string("a record"), &record), 0);
     check_damage(&pair.responder, &record, open_copy);
@@ -350,20 +339,18 @@ static int open_out_of_turn(unsigned index)
     return r;
 }
 
-static void test_a_record_opens_in_its_turn_only(void **state)
+static void test_a_record_opens_in_its_turn_only(void **)
 {
-    (void)state;
     assert_int_equal(open_out_of_turn(0), 0);
     assert_int_equal(open_out_of_turn(1), NOISE_E_DAMAGED);
     assert_int_equal(open_out_of_turn(2), NOISE_E_DAMAGED);
 }
 
-static void test_a_record_opens_once_and_failure_is_for_good(void **state)
+static void test_a_record_opens_once_and_failure_is_for_good(void **)
 {
     struct buffer first = {0}, second = {0}, plaintext = {0};
     struct pair pair;
 
-    (void)state;
     shake_hands(&pair, NOISE_XXPSK3);
     assert_int_equal(noise_seal(&pair.initiator, bytes_of_string("first"), &first), 0);
     assert_int_equal(noise_seal(&pair.initiator, bytes_of_string("second"), &second), 0);
@@ -381,25 +368,23 @@ static void test_a_record_opens_once_and_failure_is_for_good(void **state)
     buffer_fini(&plaintext);
 }
 
-static void test_who_sealed_a_record_cannot_open_it(void **state)
+static void test_who_sealed_a_record_cannot_open_it(void **)
 {
     struct buffer record = {0};
     struct pair pair;
 
-    (void)state;
     shake_hands(&pair, NOISE_XXPSK3);
     assert_int_equal(noise_seal(&pair.initiator, bytes_of_string("mine"), &record), 0);
     assert_int_equal(open_copy(&pair.initiator, buffer_bytes(&record)), NOISE_E_DAMAGED);
     buffer_fini(&record);
 }
 
-static void test_a_record_may_be_empty_or_full(void **state)
+static void test_a_record_may_be_empty_or_full(void **)
 {
     uint8_t *bytes = test_calloc(1, NOISE_MESSAGE_SIZE_MAX + 1);
     struct buffer record = {0}, plaintext = {0};
     struct pair pair;
 
-    (void)state;
     shake_hands(&pair, NOISE_XXPSK3);
     assert_int_equal(noise_seal(&pair.initiator, bytes_of(NULL, 0), &record), 0);
     assert_int_equal(record.size, NOISE_TAG_SIZE);
@@ -423,12 +408,11 @@ static void test_a_record_may_be_empty_or_full(void **state)
     test_free(bytes);
 }
 
-static void test_no_nonce_is_used_twice(void **state)
+static void test_no_nonce_is_used_twice(void **)
 {
     struct buffer record = {0}, plaintext = {0};
     struct pair pair;
 
-    (void)state;
     shake_hands(&pair, NOISE_XXPSK3);
     pair.initiator.sending.nonce = pair.responder.receiving.nonce = UINT64_MAX - 1;
     assert_int_equal(noise_seal(&pair.initiator, bytes_of_string("last"), &record), 0);
@@ -448,9 +432,8 @@ static void test_no_nonce_is_used_twice(void **state)
     buffer_fini(&plaintext);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return hash_start();
 }
 

@@ -104,7 +104,7 @@ static void check_vector(enum noise_pattern pattern, const json_t *vector)
     buffer_fini(&hash);
 }
 
-static void test_agrees_with_the_public_vectors(void **state)
+static void test_agrees_with_the_public_vectors(void **)
 {
     static const char *const names[] = {
         [NOISE_XXPSK3] = "Noise_XXpsk3_25519_ChaChaPoly_BLAKE2b",
@@ -116,7 +116,6 @@ static void test_agrees_with_the_public_vectors(void **state)
     unsigned seen = 0;
     size_t index;
 
-    (void)state;
     json_array_foreach(vectors, index, vector)
     {
         const char *name = json_string_value(json_object_get(vector, "protocol_name"));

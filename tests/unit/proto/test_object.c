@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/unit/proto/object_steps.h"
 
-static void test_a_put_with_a_context_replaces_what_was_read(void **state)
+static void test_a_put_with_a_context_replaces_what_was_read(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     assert_true(object_empty(&object));
     put(&object, NULL, actor_a, "one");
     context_of(&context, &object);
@@ -15,11 +14,10 @@ static void test_a_put_with_a_context_replaces_what_was_read(void **state)
     assert_false(object_empty(&object));
 }
 
-static void test_a_put_without_a_context_adds_a_sibling(void **state)
+static void test_a_put_without_a_context_adds_a_sibling(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
 
-    (void)state;
     put(&object, NULL, actor_b, "two");
     put(&object, NULL, actor_a, "one");
     put(&object, NULL, actor_b, "three");
@@ -28,12 +26,11 @@ static void test_a_put_without_a_context_adds_a_sibling(void **state)
     assert_int_equal(object_value_bytes(&object), 11);
 }
 
-static void test_a_put_leaves_what_its_context_does_not_cover(void **state)
+static void test_a_put_leaves_what_its_context_does_not_cover(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     put(&object, NULL, actor_a, "one");
     context_of(&context, &object);
     put(&object, NULL, actor_a, "unseen");
@@ -41,14 +38,13 @@ static void test_a_put_leaves_what_its_context_does_not_cover(void **state)
     assert_string_equal(live(&object), "unseen two");
 }
 
-static void test_a_context_from_elsewhere_raises_the_next_counter(void **state)
+static void test_a_context_from_elsewhere_raises_the_next_counter(void **)
 {
     CLEANUP(object_fini) struct object old = {0};
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(context_fini) struct context context = {0};
     struct dot dot;
 
-    (void)state;
     put(&object, NULL, actor_a, "one");
     put(&object, NULL, actor_a, "two");
     context_of(&context, &object);
@@ -58,13 +54,12 @@ static void test_a_context_from_elsewhere_raises_the_next_counter(void **state)
     assert_string_equal(live(&object), "three");
 }
 
-static void test_a_delete_mints_nothing_and_hides_what_was_read(void **state)
+static void test_a_delete_mints_nothing_and_hides_what_was_read(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(object_fini) struct object copy = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     put(&object, NULL, actor_a, "one");
     object_join(&copy, &object);
     context_of(&context, &object);
@@ -76,13 +71,12 @@ static void test_a_delete_mints_nothing_and_hides_what_was_read(void **state)
     assert_string_equal(live(&copy), "unseen");
 }
 
-static void test_a_delete_on_a_node_that_never_had_the_value_holds(void **state)
+static void test_a_delete_on_a_node_that_never_had_the_value_holds(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(object_fini) struct object tombstone = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     put(&object, NULL, actor_a, "one");
     context_of(&context, &object);
     object_delete(&tombstone, &context);
@@ -91,14 +85,13 @@ static void test_a_delete_on_a_node_that_never_had_the_value_holds(void **state)
     assert_string_equal(live(&object), "");
 }
 
-static void test_join_keeps_what_the_other_side_does_not_know(void **state)
+static void test_join_keeps_what_the_other_side_does_not_know(void **)
 {
     CLEANUP(object_fini) struct object a = {0};
     CLEANUP(object_fini) struct object b = {0};
     CLEANUP(object_fini) struct object ab = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     put(&a, NULL, actor_a, "base");
     object_join(&b, &a);
     context_of(&context, &a);
@@ -113,13 +106,12 @@ static void test_join_keeps_what_the_other_side_does_not_know(void **state)
     assert_true(objects_equal(&ab, &b));
 }
 
-static void test_compare_tells_who_would_learn_from_a_join(void **state)
+static void test_compare_tells_who_would_learn_from_a_join(void **)
 {
     CLEANUP(object_fini) struct object a = {0};
     CLEANUP(object_fini) struct object b = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     assert_int_equal(object_compare(&a, &b), OBJECT_EQUAL);
     put(&a, NULL, actor_a, "one");
     assert_int_equal(object_compare(&a, &b), OBJECT_NEWER);
@@ -133,12 +125,11 @@ static void test_compare_tells_who_would_learn_from_a_join(void **state)
     assert_int_equal(object_compare(&a, &b), OBJECT_CONCURRENT);
 }
 
-static void test_expired_and_deleted_versions_are_not_shown(void **state)
+static void test_expired_and_deleted_versions_are_not_shown(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     const struct version *shown[SHOWN_MAX];
 
-    (void)state;
     put_version(&object, NULL, actor_a,
                 (struct version){.request_id = id_of(1), .expires_ms = 100});
     put_version(&object, NULL, actor_a,
@@ -150,12 +141,11 @@ static void test_expired_and_deleted_versions_are_not_shown(void **state)
     assert_int_equal(object.version_count, 3);
 }
 
-static void test_last_write_wins_chooses_before_it_looks_at_expiry(void **state)
+static void test_last_write_wins_chooses_before_it_looks_at_expiry(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     const struct version *shown[SHOWN_MAX];
 
-    (void)state;
     assert_int_equal(object_shown(&object, 0, true, shown), 0);
     put_version(&object, NULL, actor_a, (struct version){.request_id = id_of(1), .stamp = 5});
     put_version(&object, NULL, actor_b, (struct version){.request_id = id_of(2), .stamp = 5});
@@ -168,12 +158,11 @@ static void test_last_write_wins_chooses_before_it_looks_at_expiry(void **state)
     assert_int_equal(object_shown(&object, 100, true, shown), 0);
 }
 
-static void test_expiry_drops_its_own_dots_only(void **state)
+static void test_expiry_drops_its_own_dots_only(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(object_fini) struct object copy = {0};
 
-    (void)state;
     put(&object, NULL, actor_a, "lower");
     put_version(&object, NULL, actor_a,
                 (struct version){.request_id = id_of(1), .flags = VERSION_RETRY, .expires_ms = 9});
@@ -187,11 +176,10 @@ static void test_expiry_drops_its_own_dots_only(void **state)
     assert_true(objects_equal(&copy, &object));
 }
 
-static void test_last_writes_that_expired_stay(void **state)
+static void test_last_writes_that_expired_stay(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
 
-    (void)state;
     put_version(&object, NULL, actor_a,
                 (struct version){
                     .request_id = id_of(1), .stamp = 5, .flags = VERSION_LWW | VERSION_DELETED});
@@ -202,13 +190,12 @@ static void test_last_writes_that_expired_stay(void **state)
     assert_int_equal(object.version_count, 2);
 }
 
-static void test_a_context_has_the_highest_timestamp_it_covers(void **state)
+static void test_a_context_has_the_highest_timestamp_it_covers(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(context_fini) struct context context = {0};
     CLEANUP(context_fini) struct context other = {.stamp = 9};
 
-    (void)state;
     put_version(&object, NULL, actor_a, (struct version){.request_id = id_of(1), .stamp = 7});
     put_version(&object, NULL, actor_b, (struct version){.request_id = id_of(2), .stamp = 5});
     context_of(&context, &object);
@@ -221,13 +208,12 @@ static void test_a_context_has_the_highest_timestamp_it_covers(void **state)
     assert_int_equal(context.stamp, 0);
 }
 
-static void test_strip_forgets_actors_without_a_live_version(void **state)
+static void test_strip_forgets_actors_without_a_live_version(void **)
 {
     CLEANUP(object_fini) struct object first = {0};
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     put_twice(&first, &object, id_of(1000));
     context_of(&context, &object);
     put(&object, &context, actor_c, "kept");
@@ -241,7 +227,7 @@ static void test_strip_forgets_actors_without_a_live_version(void **state)
     assert_true(object_empty(&object));
 }
 
-static void test_stripping_lets_no_replaced_last_write_win(void **state)
+static void test_stripping_lets_no_replaced_last_write_win(void **)
 {
     CLEANUP(object_fini) struct object object = {0}, alone = {0}, unstripped = {0};
     struct request_id retry = id_of(1000);
@@ -253,7 +239,6 @@ static void test_stripping_lets_no_replaced_last_write_win(void **state)
     const struct version newer = {
         .dot = {actor_b, 1}, .flags = VERSION_LWW, .stamp = 7, .value = bytes_of_string("newer")};
 
-    (void)state;
     request_id_set_variant(&retry, (uint16_t)(request_id_variant(&retry) + 1));
     assert_true(object_put(&object, NULL, &late));
     object_bury(&object, &retry);

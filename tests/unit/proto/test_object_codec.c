@@ -22,7 +22,7 @@ static void make_rich(struct object *object)
     put_version(object, NULL, actor_a, (struct version){.request_id = id_of(0x0506)});
 }
 
-static void test_the_bytes_of_an_object_are_fixed(void **state)
+static void test_the_bytes_of_an_object_are_fixed(void **)
 {
     static const uint8_t expected[] = {
         1,                                                                  /* format */
@@ -45,20 +45,18 @@ static void test_the_bytes_of_an_object_are_fixed(void **state)
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(buffer_fini) struct buffer buffer = {0};
 
-    (void)state;
     make_rich(&object);
     object_encode(&object, &buffer);
     assert_int_equal(buffer.size, sizeof(expected));
     assert_memory_equal(buffer.data, expected, sizeof(expected));
 }
 
-static void test_an_object_survives_encoding(void **state)
+static void test_an_object_survives_encoding(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(object_fini) struct object decoded = {0};
     CLEANUP(buffer_fini) struct buffer buffer = {0};
 
-    (void)state;
     put_version(&decoded, NULL, actor_a, (struct version){.request_id = id_of(9)});
     make_rich(&object);
     object_encode(&object, &buffer);
@@ -69,13 +67,12 @@ static void test_an_object_survives_encoding(void **state)
 }
 
 /* Every single-byte change either is refused, or is another object with exactly those bytes. */
-static void test_no_two_encodings_mean_the_same_object(void **state)
+static void test_no_two_encodings_mean_the_same_object(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     unsigned accepted = 0;
 
-    (void)state;
     make_rich(&object);
     object_encode(&object, &buffer);
     for (size_t i = 0; i < buffer.size * 256; i++) {
@@ -94,12 +91,11 @@ static void test_no_two_encodings_mean_the_same_object(void **state)
     assert_true(accepted > buffer.size);
 }
 
-static void test_cut_and_lengthened_bytes_are_refused(void **state)
+static void test_cut_and_lengthened_bytes_are_refused(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(buffer_fini) struct buffer buffer = {0};
 
-    (void)state;
     make_rich(&object);
     object_encode(&object, &buffer);
     for (size_t size = 0; size < buffer.size; size++) {
@@ -113,13 +109,12 @@ static void test_cut_and_lengthened_bytes_are_refused(void **state)
     assert_true(object_empty(&object));
 }
 
-static void test_a_live_version_whose_request_is_dead_is_refused(void **state)
+static void test_a_live_version_whose_request_is_dead_is_refused(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     size_t dead_at = 1 + 2 + 3 * DOT_SIZE + 2;
 
-    (void)state;
     make_rich(&object);
     object_encode(&object, &buffer);
     buffer.data[dead_at] = 3;
@@ -137,13 +132,12 @@ static bool hashes_equal(struct hash128 a, struct hash128 b)
     return a.low == b.low && a.high == b.high;
 }
 
-static void test_a_digest_names_key_and_contents(void **state)
+static void test_a_digest_names_key_and_contents(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(object_fini) struct object same = {0};
     struct hash128 digest;
 
-    (void)state;
     make_rich(&object);
     make_rich(&same);
     digest = digest_of(&object, "bucket", "key");
@@ -161,11 +155,10 @@ static void test_a_digest_names_key_and_contents(void **state)
     assert_false(hashes_equal(digest, digest_of(&same, "bucket", "key")));
 }
 
-static void test_more_dead_ids_than_are_kept_are_refused(void **state)
+static void test_more_dead_ids_than_are_kept_are_refused(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
 
-    (void)state;
     for (unsigned count = OBJECT_DEAD_IDS_MAX; count <= OBJECT_DEAD_IDS_MAX + 1; count++) {
         CLEANUP(buffer_fini) struct buffer buffer = {0};
 
@@ -181,13 +174,12 @@ static void test_more_dead_ids_than_are_kept_are_refused(void **state)
     }
 }
 
-static void test_limits_tell_what_may_be_encoded(void **state)
+static void test_limits_tell_what_may_be_encoded(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     CLEANUP(object_fini) struct object decoded = {0};
 
-    (void)state;
     for (unsigned i = 0; i < OBJECT_VERSIONS_MAX; i++)
         put_version(&object, NULL, actor_a, (struct version){.request_id = id_of(i)});
     assert_true(object_within_limits(&object));
@@ -197,9 +189,8 @@ static void test_limits_tell_what_may_be_encoded(void **state)
     assert_false(object_within_limits(&object));
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return hash_start();
 }
 

@@ -5,13 +5,12 @@
 #include "proto/model/context_token.h"
 #include "tests/unit/proto/object_steps.h"
 
-static void test_readers_see_both_attempts_as_one(void **state)
+static void test_readers_see_both_attempts_as_one(void **)
 {
     CLEANUP(object_fini) struct object first = {0};
     CLEANUP(object_fini) struct object second = {0};
     const struct version *shown[SHOWN_MAX];
 
-    (void)state;
     put_twice(&first, &second, id_of(1000));
     object_join(&second, &first);
     assert_int_equal(second.version_count, 2);
@@ -19,7 +18,7 @@ static void test_readers_see_both_attempts_as_one(void **state)
     assert_int_equal(dot_compare(shown[0]->dot, second.versions[0].dot), 0);
 }
 
-static void test_a_first_attempt_that_surfaces_late_stays_superseded(void **state)
+static void test_a_first_attempt_that_surfaces_late_stays_superseded(void **)
 {
     CLEANUP(object_fini) struct object first = {0};
     CLEANUP(object_fini) struct object second = {0};
@@ -27,7 +26,6 @@ static void test_a_first_attempt_that_surfaces_late_stays_superseded(void **stat
     const struct version *version = NULL;
     struct request_id id = id_of(1000);
 
-    (void)state;
     put_twice(&first, &second, id);
     context_of(&context, &second);
     assert_int_equal(context.marked_count, 1);
@@ -41,13 +39,12 @@ static void test_a_first_attempt_that_surfaces_late_stays_superseded(void **stat
     assert_true(objects_equal(&first, &second));
 }
 
-static void test_a_retried_version_leaves_its_id_though_the_context_lacks_it(void **state)
+static void test_a_retried_version_leaves_its_id_though_the_context_lacks_it(void **)
 {
     CLEANUP(object_fini) struct object first = {0};
     CLEANUP(object_fini) struct object second = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     put_twice(&first, &second, id_of(1000));
     version_vector_copy(&context.clock, &second.clock);
     object_delete(&second, &context);
@@ -56,13 +53,12 @@ static void test_a_retried_version_leaves_its_id_though_the_context_lacks_it(voi
     assert_string_equal(live(&second), "");
 }
 
-static void test_a_context_without_traces_removes_both_attempts_where_they_met(void **state)
+static void test_a_context_without_traces_removes_both_attempts_where_they_met(void **)
 {
     CLEANUP(object_fini) struct object first = {0};
     CLEANUP(object_fini) struct object second = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     put_twice(&first, &second, id_of(1000));
     context_of(&context, &first);
     object_join(&first, &second);
@@ -70,13 +66,12 @@ static void test_a_context_without_traces_removes_both_attempts_where_they_met(v
     assert_string_equal(live(&first), "");
 }
 
-static void test_a_context_kills_the_first_attempt_where_it_lies(void **state)
+static void test_a_context_kills_the_first_attempt_where_it_lies(void **)
 {
     CLEANUP(object_fini) struct object first = {0};
     CLEANUP(object_fini) struct object second = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     put_twice(&first, &second, id_of(1000));
     context_of(&context, &second);
     put(&first, &context, actor_c, "new"); /* the coordinator holds only the first attempt */
@@ -84,13 +79,12 @@ static void test_a_context_kills_the_first_attempt_where_it_lies(void **state)
     assert_int_equal(first.dead_count, 1);
 }
 
-static void test_a_context_carries_the_ids_that_are_dead_already(void **state)
+static void test_a_context_carries_the_ids_that_are_dead_already(void **)
 {
     CLEANUP(object_fini) struct object first = {0};
     CLEANUP(object_fini) struct object second = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     put_twice(&first, &second, id_of(1000));
     context_of(&context, &second);
     put(&second, &context, actor_b, "new");
@@ -100,14 +94,13 @@ static void test_a_context_carries_the_ids_that_are_dead_already(void **state)
     assert_string_equal(live(&first), "newer");
 }
 
-static void test_a_put_of_a_superseded_request_is_refused_whole(void **state)
+static void test_a_put_of_a_superseded_request_is_refused_whole(void **)
 {
     CLEANUP(object_fini) struct object first = {0};
     CLEANUP(object_fini) struct object second = {0};
     CLEANUP(context_fini) struct context context = {0};
     struct version version = {.request_id = id_of(1000), .dot = {.actor = actor_c, .counter = 1}};
 
-    (void)state;
     put_twice(&first, &second, version.request_id);
     context_of(&context, &second);
     assert_false(object_put(&first, &context, &version));  /* the context marks it */
@@ -133,13 +126,12 @@ static void replace_often(struct object *object, unsigned first, unsigned count)
     }
 }
 
-static void test_only_the_greatest_dead_ids_are_kept(void **state)
+static void test_only_the_greatest_dead_ids_are_kept(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(context_fini) struct context context = {0};
     struct request_id least = id_of(1000), before = id_of(999);
 
-    (void)state;
     replace_often(&object, 1, 1000 + OBJECT_DEAD_IDS_MAX);
     assert_int_equal(object.dead_count, OBJECT_DEAD_IDS_MAX);
     assert_true(object_has_request(&object, &least, NULL));
@@ -150,14 +142,13 @@ static void test_only_the_greatest_dead_ids_are_kept(void **state)
     assert_int_equal(object.version_count, 0);
 }
 
-static void test_a_clients_context_has_only_the_newest_dead_ids(void **state)
+static void test_a_clients_context_has_only_the_newest_dead_ids(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(context_fini) struct context context = {0};
     const struct request_id live_id = id_of(1999),
                             oldest = id_of(1999 - CONTEXT_TOKEN_DEAD_IDS_MAX);
 
-    (void)state;
     replace_often(&object, 1000, 1000);
     context_for_client(&context, &object);
     assert_int_equal(context.marked_count, CONTEXT_TOKEN_DEAD_IDS_MAX + 1);
@@ -169,9 +160,8 @@ static void test_a_clients_context_has_only_the_newest_dead_ids(void **state)
 }
 
 /* The replica `first` is cut off, while the other one replaces the retry and many more values. */
-static void test_an_id_that_a_context_leaves_out_still_works_when_replicas_meet(void **state)
+static void test_an_id_that_a_context_leaves_out_still_works_when_replicas_meet(void **)
 {
-    (void)state;
     for (unsigned later = CONTEXT_TOKEN_DEAD_IDS_MAX; later < OBJECT_DEAD_IDS_MAX; later++) {
         CLEANUP(object_fini) struct object first = {0};
         CLEANUP(object_fini) struct object second = {0};
@@ -187,14 +177,13 @@ static void test_an_id_that_a_context_leaves_out_still_works_when_replicas_meet(
     }
 }
 
-static void test_a_dead_id_drops_its_version_before_it_is_cut(void **state)
+static void test_a_dead_id_drops_its_version_before_it_is_cut(void **)
 {
     CLEANUP(object_fini) struct object first = {0};
     CLEANUP(object_fini) struct object second = {0};
     CLEANUP(object_fini) struct object full = {0};
     CLEANUP(context_fini) struct context context = {0};
 
-    (void)state;
     replace_often(&full, 1000, OBJECT_DEAD_IDS_MAX + 1);
     put_twice(&first, &second, id_of(1));
     context_of(&context, &second);
@@ -262,13 +251,12 @@ static void step_replicas(struct prng *prng, struct object *replicas)
     }
 }
 
-static void test_joins_keep_their_laws_where_dead_ids_are_cut(void **state)
+static void test_joins_keep_their_laws_where_dead_ids_are_cut(void **)
 {
     struct object replicas[3] = {0};
     struct prng prng = {.state = 1};
     unsigned order_mattered = 0;
 
-    (void)state;
     for (unsigned step = 0; step < 6000; step++) {
         step_replicas(&prng, replicas);
         if (step % 20 == 0)
@@ -280,13 +268,12 @@ static void test_joins_keep_their_laws_where_dead_ids_are_cut(void **state)
         object_fini(&replicas[i]);
 }
 
-static void test_a_live_request_is_found(void **state)
+static void test_a_live_request_is_found(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     const struct version *version = NULL;
     struct request_id id = id_of(1000);
 
-    (void)state;
     put(&object, NULL, actor_a, "one");
     assert_false(object_has_request(&object, &id, &version));
     put_version(&object, NULL, actor_b, (struct version){.request_id = id});
@@ -295,14 +282,13 @@ static void test_a_live_request_is_found(void **state)
     assert_true(object_has_request(&object, &id, NULL));
 }
 
-static void test_contexts_join_and_are_covered_by_what_they_were_made_of(void **state)
+static void test_contexts_join_and_are_covered_by_what_they_were_made_of(void **)
 {
     CLEANUP(object_fini) struct object a = {0};
     CLEANUP(object_fini) struct object b = {0};
     CLEANUP(context_fini) struct context context = {0};
     CLEANUP(context_fini) struct context other = {0};
 
-    (void)state;
     put_twice(&a, &b, id_of(1000));
     context_of(&context, &a);
     context_of(&other, &b);

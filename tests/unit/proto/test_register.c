@@ -113,13 +113,12 @@ static struct object_outlook outlook_of(const struct copy *copy)
     return outlook;
 }
 
-static void test_a_name_splits_into_its_bucket_and_key(void **state)
+static void test_a_name_splits_into_its_bucket_and_key(void **)
 {
     uint8_t room[REGISTER_NAME_SIZE_MAX];
     struct bytes name = register_name(bytes_of_string("ab"), bytes_of_string("c"), room);
     struct bytes bucket, key;
 
-    (void)state;
     assert_true(bytes_equal(name, bytes_of_string("\2abc")));
     assert_true(register_name_split(name, &bucket, &key));
     assert_true(bytes_equal(bucket, bytes_of_string("ab")) &&
@@ -129,7 +128,7 @@ static void test_a_name_splits_into_its_bucket_and_key(void **state)
     assert_false(register_name_split(bytes_of("\0ab", 3), &bucket, &key));
 }
 
-static void test_a_join_takes_the_higher_promise_and_the_higher_stamp(void **state)
+static void test_a_join_takes_the_higher_promise_and_the_higher_stamp(void **)
 {
     const struct ballot old = {.epoch = 1, .round = 9, .run = 9}, new = {.epoch = 2, .round = 1};
     const struct register_record tombstone = {old, old, 50, bytes_of_string("tombstone")};
@@ -137,7 +136,6 @@ static void test_a_join_takes_the_higher_promise_and_the_higher_stamp(void **sta
     const struct register_record promise = {.promised = {.epoch = 2, .round = 1, .run = 1}};
     struct register_record one = tombstone, other = promise;
 
-    (void)state;
     assert_true(register_join(&one, &value) && register_settled(&one));
     assert_false(register_join(&one, &tombstone));
     assert_true(register_join(&one, &promise) && !register_settled(&one));

@@ -48,12 +48,11 @@ static bool equal(const struct list *a, const struct list *b)
     return a->count == b->count && memcmp(a->room, b->room, a->count * sizeof(*a->room)) == 0;
 }
 
-static void test_the_order_of_joins_does_not_matter_and_cover_predicts_them(void **state)
+static void test_the_order_of_joins_does_not_matter_and_cover_predicts_them(void **)
 {
     struct prng prng = {.state = 1};
     unsigned covered = 0;
 
-    (void)state;
     for (unsigned round = 0; round < 500; round++) {
         struct list a = draw(&prng), b = draw(&prng), c = draw(&prng);
         struct list ab = joined(a, &b), abc = joined(ab, &c), cba = joined(joined(c, &b), &a);
@@ -67,13 +66,12 @@ static void test_the_order_of_joins_does_not_matter_and_cover_predicts_them(void
     assert_in_range(covered, 20, 480);
 }
 
-static void test_a_key_keeps_its_newest_traces_and_a_context_has_one(void **state)
+static void test_a_key_keeps_its_newest_traces_and_a_context_has_one(void **)
 {
     CLEANUP(object_fini) struct object object = {0};
     CLEANUP(context_fini) struct context context = {0};
     struct request_id ids[40];
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(ids); i++) {
         const struct request_id given = id_of(5000 - i); /* their times run backwards */
 

@@ -495,7 +495,7 @@ static void test_answers_and_errors_are_read_back(void **state)
     assert_true(bytes_equal(response.result, text("\x80")));
 }
 
-static void test_what_is_no_answer_is_garbage(void **state)
+static void test_what_is_no_answer_is_garbage(void **)
 {
     static const struct {
         const char *bytes;
@@ -519,15 +519,13 @@ static void test_what_is_no_answer_is_garbage(void **state)
     };
     struct rpc_response response;
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(bad); i++)
         assert_int_equal(rpc_response_decode(bytes_of(bad[i].bytes, bad[i].size), &response),
                          RPC_E_GARBAGE);
 }
 
-static void test_every_error_has_a_text_of_its_own(void **state)
+static void test_every_error_has_a_text_of_its_own(void **)
 {
-    (void)state;
     for (unsigned i = RPC_BAD_REQUEST; i <= RPC_UNAUTHORIZED; i++)
         assert_int_equal(rpc_error_of(text(rpc_error_text((enum rpc_error)i))), i);
     assert_int_equal(rpc_error_of(text("of_a_later_version")), RPC_OK);

@@ -33,9 +33,8 @@ static const char *decode(enum rpc_method method, struct bytes packed)
     return why.message;
 }
 
-static void test_an_item_becomes_the_request_of_a_single_write(void **state)
+static void test_an_item_becomes_the_request_of_a_single_write(void **)
 {
-    (void)state;
     assert_string_equal(decode(RPC_REGISTER_COMMIT, PACKED("\205" NAMES PUT IF_MATCH("\7") TTL)),
                         "");
     assert_true(item.write.action == REGISTER_PUT && item.write.ttl_ms == 5);
@@ -51,7 +50,7 @@ static void test_an_item_becomes_the_request_of_a_single_write(void **state)
     assert_true(item.hot);
 }
 
-static void test_no_mistake_drops_a_condition_or_a_change(void **state)
+static void test_no_mistake_drops_a_condition_or_a_change(void **)
 {
     const struct {
         struct bytes packed;
@@ -73,7 +72,6 @@ static void test_no_mistake_drops_a_condition_or_a_change(void **state)
         {PACKED("\222\241b\241k"), "must be a map"},
     };
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(mistakes); i++) {
         const char *message = decode(RPC_REGISTER_COMMIT, mistakes[i].packed);
 
@@ -96,9 +94,8 @@ static enum rpc_error open_items(unsigned count, size_t size)
                                                                                 : why.error;
 }
 
-static void test_the_limits_are_exact(void **state)
+static void test_the_limits_are_exact(void **)
 {
-    (void)state;
     assert_int_equal(open_items(RPC_TRANSACTION_ITEMS_MAX, RPC_TRANSACTION_BYTES_MAX), RPC_OK);
     assert_int_equal(open_items(RPC_TRANSACTION_ITEMS_MAX + 1, 0), RPC_TOO_LARGE);
     assert_int_equal(open_items(1, RPC_TRANSACTION_BYTES_MAX + 1), RPC_TOO_LARGE);
@@ -114,9 +111,8 @@ static bool is_valid_result(struct register_outcome outcome)
     return rpc_step_result_read(buffer_bytes(&result), &outcome, &shown);
 }
 
-static void test_a_step_cannot_both_commit_and_fail(void **state)
+static void test_a_step_cannot_both_commit_and_fail(void **)
 {
-    (void)state;
     assert_true(is_valid_result((struct register_outcome){.committed = true}));
     assert_true(is_valid_result((struct register_outcome){.verdict = REGISTER_AGAIN}));
     assert_false(

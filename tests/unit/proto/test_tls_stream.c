@@ -49,14 +49,13 @@ static int shake(struct tls_stream *stream, struct buffer *from, struct buffer *
     return r;
 }
 
-static void test_errors_that_others_left_do_not_fail_a_stream(void **state)
+static void test_errors_that_others_left_do_not_fail_a_stream(void **)
 {
     char path[] = "/tmp/shoal-tls-XXXXXX", error[TLS_ERROR_SIZE];
     CLEANUP(buffer_fini) struct buffer up = {0}, down = {0}, content = {0};
     struct tls_context *serving, *asking;
     struct tls_stream *server, *client;
 
-    (void)state;
     write_certificate(fdopen(mkstemp(path), "w"));
     serving = tls_context_new(&(struct tls_files){.certificate = path}, true, error);
     asking = tls_context_new(&(struct tls_files){.ca = path}, false, error);

@@ -19,9 +19,8 @@ static struct copy copies[3], *const a = &copies[0], *const b = &copies[1], *con
 static struct editor editor;
 static struct context seen;
 
-static int begin(void **state)
+static int begin(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(copies); i++) {
         copies[i].rules = (struct edit_rules){
             .actor = {.run = i + 1, .e = 1}, .seen = &seen, .increments = 1, .epoch = 1};
@@ -29,9 +28,8 @@ static int begin(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int end(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(copies); i++) {
         object_fini(&copies[i].object);
         buffer_fini(&copies[i].bytes);
@@ -127,9 +125,8 @@ static void enter(uint64_t epoch, uint64_t complete)
     }
 }
 
-static void test_concurrent_increments_count_once_each(void **state)
+static void test_concurrent_increments_count_once_each(void **)
 {
-    (void)state;
     add(a, 1);
     pull(b, a);
     add(a, 10);
@@ -145,9 +142,8 @@ static void test_concurrent_increments_count_once_each(void **state)
     assert_int_equal(value(a), 10911);
 }
 
-static void test_a_delete_takes_exactly_what_it_saw(void **state)
+static void test_a_delete_takes_exactly_what_it_saw(void **)
 {
-    (void)state;
     add(a, 1);
     pull(b, a);
     context_of(&seen, &b->object);
@@ -163,9 +159,8 @@ static void test_a_delete_takes_exactly_what_it_saw(void **state)
     assert_int_equal(first_item(a, 0).kind, ITEM_COUNTER);
 }
 
-static void test_a_context_from_before_a_purge_takes_nothing(void **state)
+static void test_a_context_from_before_a_purge_takes_nothing(void **)
 {
-    (void)state;
     add(a, 1);
     enter(5, 1);
     add(a, 10);
@@ -176,9 +171,8 @@ static void test_a_context_from_before_a_purge_takes_nothing(void **state)
     assert_int_equal(value(b), 100);
 }
 
-static void test_owners_that_purged_and_that_did_not_get_one_base(void **state)
+static void test_owners_that_purged_and_that_did_not_get_one_base(void **)
 {
-    (void)state;
     add(a, 1);
     delete_all(a);
     enter(5, 0);
@@ -192,9 +186,8 @@ static void test_owners_that_purged_and_that_did_not_get_one_base(void **state)
     assert_int_equal(value(a), 1110);
 }
 
-static void test_a_counter_that_is_not_empty_keeps_its_base_after_a_pause(void **state)
+static void test_a_counter_that_is_not_empty_keeps_its_base_after_a_pause(void **)
 {
-    (void)state;
     add(a, 1);
     enter(5, 0);
     add(a, 10);
@@ -204,9 +197,8 @@ static void test_a_counter_that_is_not_empty_keeps_its_base_after_a_pause(void *
     assert_int_equal(value(a), 111);
 }
 
-static void test_a_later_delete_does_not_change_the_base(void **state)
+static void test_a_later_delete_does_not_change_the_base(void **)
 {
-    (void)state;
     add(a, 1);
     context_of(&seen, &a->object);
     enter(5, 0);
@@ -221,11 +213,10 @@ static void test_a_later_delete_does_not_change_the_base(void **state)
     assert_int_equal(first_item(a, 0).kind, 0);
 }
 
-static void test_an_empty_counter_goes_only_by_a_purge_and_alone(void **state)
+static void test_an_empty_counter_goes_only_by_a_purge_and_alone(void **)
 {
     struct object_outlook outlook;
 
-    (void)state;
     add(a, 1);
     pull(b, a);
     delete_all(a);
@@ -242,9 +233,8 @@ static void test_an_empty_counter_goes_only_by_a_purge_and_alone(void **state)
     assert_int_equal(a->object.version_count, 1);
 }
 
-static void test_windows_are_counters_of_their_own(void **state)
+static void test_windows_are_counters_of_their_own(void **)
 {
-    (void)state;
     a->rules.window_ms = 1000;
     add(a, 1);
     a->rules.window_ms = 2000;
@@ -258,9 +248,8 @@ static void test_windows_are_counters_of_their_own(void **state)
     assert_int_equal(editor.changes.at[0].amount, 110);
 }
 
-static void test_a_concurrent_add_wins_and_the_latest_value(void **state)
+static void test_a_concurrent_add_wins_and_the_latest_value(void **)
 {
-    (void)state;
     add_element(a, "x");
     pull(b, a);
     context_of(&seen, &b->object);
@@ -290,9 +279,8 @@ static void add_attempt(struct copy *copy, uint8_t flags)
     add_element(copy, "x");
 }
 
-static void test_removing_a_retry_removes_its_first_attempt(void **state)
+static void test_removing_a_retry_removes_its_first_attempt(void **)
 {
-    (void)state;
     add_attempt(a, 0);
     add_attempt(b, VERSION_RETRY);
     delete_all(b);
@@ -300,9 +288,8 @@ static void test_removing_a_retry_removes_its_first_attempt(void **state)
     assert_int_equal(a->object.version_count, 0);
 }
 
-static void test_removing_a_retry_leaves_an_add_that_it_has_not_seen(void **state)
+static void test_removing_a_retry_leaves_an_add_that_it_has_not_seen(void **)
 {
-    (void)state;
     add_element(a, "x");
     add_attempt(a, 0);
     add_attempt(b, VERSION_RETRY);
@@ -311,9 +298,8 @@ static void test_removing_a_retry_leaves_an_add_that_it_has_not_seen(void **stat
     assert_int_equal(a->object.version_count, 1);
 }
 
-static void test_only_idle_twins_of_counters_leave_the_clock(void **state)
+static void test_only_idle_twins_of_counters_leave_the_clock(void **)
 {
-    (void)state;
     add_element(b, "x");
     pull(a, b);
     delete_all(a);
@@ -332,9 +318,8 @@ static void test_only_idle_twins_of_counters_leave_the_clock(void **state)
     assert_int_equal(value(a), 4);
 }
 
-static void test_a_twin_is_needed_while_another_copy_has_its_expired_window(void **state)
+static void test_a_twin_is_needed_while_another_copy_has_its_expired_window(void **)
 {
-    (void)state;
     a->rules.window_ms = 1000;
     add(a, 1);
     pull(b, a);
@@ -343,11 +328,10 @@ static void test_a_twin_is_needed_while_another_copy_has_its_expired_window(void
     assert_true(typed_trim_revives(&a->object, &b->object));
 }
 
-static void test_sets_that_grew_apart_join(void **state)
+static void test_sets_that_grew_apart_join(void **)
 {
     static uint16_t names[2 * TYPED_ITEMS_MAX];
 
-    (void)state;
     for (unsigned side = 0; side < 2; side++) {
         editor.changes.count = 0;
         for (unsigned i = side; i < ARRAY_SIZE(names); i += 2) {
@@ -381,9 +365,8 @@ static void fold_first_epoch(struct copy *copy)
     assert_int_equal(base(copy).through, 1);
 }
 
-static void test_the_sums_show_lost_increments(void **state)
+static void test_the_sums_show_lost_increments(void **)
 {
-    (void)state;
     add(b, 30);
     fold_first_epoch(b);
     add(a, 15);
@@ -392,9 +375,8 @@ static void test_the_sums_show_lost_increments(void **state)
     assert_true(refuses_context_of_a()); /* the same total, of more increments */
 }
 
-static void test_the_version_vector_shows_lost_increments(void **state)
+static void test_the_version_vector_shows_lost_increments(void **)
 {
-    (void)state;
     add(a, 1);
     pull(b, a);
     add(a, 1);
@@ -405,9 +387,8 @@ static void test_the_version_vector_shows_lost_increments(void **state)
     assert_true(refuses_context_of_a());
 }
 
-static void test_an_old_context_is_not_mistaken_for_a_loss(void **state)
+static void test_an_old_context_is_not_mistaken_for_a_loss(void **)
 {
-    (void)state;
     add(a, 1);
     pull(b, a);
     fold_first_epoch(b);
@@ -420,13 +401,12 @@ static void test_an_old_context_is_not_mistaken_for_a_loss(void **state)
     assert_false(refuses_context_of_a());
 }
 
-static void test_a_counter_decodes_only_whole(void **state)
+static void test_a_counter_decodes_only_whole(void **)
 {
     CLEANUP(counter_fini) struct counter counter = {0};
     CLEANUP(buffer_fini) struct buffer again = {0};
     struct bytes bytes;
 
-    (void)state;
     add(a, INT64_MIN);
     enter(300, 1);
     add(a, INT64_MAX);
@@ -447,9 +427,8 @@ static void shed(struct copy *copy, uint64_t settled)
     store(copy);
 }
 
-static void test_a_removed_counter_is_shed_when_its_last_write_is_settled(void **state)
+static void test_a_removed_counter_is_shed_when_its_last_write_is_settled(void **)
 {
-    (void)state;
     add(a, 5);
     shed(a, 9);
     assert_int_equal(value(a), 5);
@@ -462,11 +441,10 @@ static void test_a_removed_counter_is_shed_when_its_last_write_is_settled(void *
     assert_int_equal(a->object.version_count, 0);
 }
 
-static void test_a_counter_that_two_deletes_emptied_is_joined_before_it_is_shed(void **state)
+static void test_a_counter_that_two_deletes_emptied_is_joined_before_it_is_shed(void **)
 {
     CLEANUP(context_fini) struct context other = {0};
 
-    (void)state;
     add(a, 5);
     add(b, 7);
     context_of(&seen, &a->object);
@@ -485,9 +463,8 @@ static void test_a_counter_that_two_deletes_emptied_is_joined_before_it_is_shed(
     assert_int_equal(a->object.version_count, 0);
 }
 
-static void test_a_version_that_a_trim_has_revived_goes_with_its_shed_successor(void **state)
+static void test_a_version_that_a_trim_has_revived_goes_with_its_shed_successor(void **)
 {
-    (void)state;
     add(c, 5);
     pull(a, c);
     delete_all(a);
@@ -499,11 +476,10 @@ static void test_a_version_that_a_trim_has_revived_goes_with_its_shed_successor(
     assert_int_equal(a->object.version_count, 0);
 }
 
-static void test_a_lifetime_hides_the_whole_key_and_only_a_purge_drops_it(void **state)
+static void test_a_lifetime_hides_the_whole_key_and_only_a_purge_drops_it(void **)
 {
     struct object_outlook outlook;
 
-    (void)state;
     a->rules.sets_lifetime = b->rules.sets_lifetime = true;
     a->rules.lifetime_ms = b->rules.lifetime_ms = 100;
     add_element(a, "x");
@@ -523,12 +499,11 @@ static void test_a_lifetime_hides_the_whole_key_and_only_a_purge_drops_it(void *
 }
 
 /* The client saw 5 and 2 at one node, which was lost before it had passed the 2 on. */
-static void test_a_delete_that_saw_a_lost_increment_takes_the_earlier_ones(void **state)
+static void test_a_delete_that_saw_a_lost_increment_takes_the_earlier_ones(void **)
 {
     CLEANUP(counter_fini) struct counter lost = {0};
     CLEANUP(counter_fini) struct counter left = {0};
 
-    (void)state;
     counter_add(&lost, (struct share){.epoch = 1, .actor = 1, .count = 1, .total = 5});
     counter_join(&left, &lost);
     counter_add(&lost, (struct share){.epoch = 1, .actor = 1, .count = 1, .total = 2});
@@ -537,12 +512,11 @@ static void test_a_delete_that_saw_a_lost_increment_takes_the_earlier_ones(void 
     assert_int_equal(counter_value(&left).sum, 30);
 }
 
-static void test_a_reset_records_nothing_of_epochs_that_are_deleted_already(void **state)
+static void test_a_reset_records_nothing_of_epochs_that_are_deleted_already(void **)
 {
     CLEANUP(counter_fini) struct counter lost = {0};
     CLEANUP(counter_fini) struct counter left = {0};
 
-    (void)state;
     counter_add(&lost, (struct share){.epoch = 1, .actor = 1, .count = 1, .total = 5});
     counter_add(&left, (struct share){.epoch = 1, .actor = 2, .count = 1, .total = 30});
     assert_true(counter_fold(&left, 1));

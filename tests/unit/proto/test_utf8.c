@@ -46,7 +46,7 @@ static void test_a_broken_sequence_is_no_character(void **)
     assert_int_equal(utf8_decode((const uint8_t *)"\xe2\x82\xac!", 4).code, 0x20ac);
 }
 
-static void test_only_characters_that_can_be_shown_stay(void **state)
+static void test_only_characters_that_can_be_shown_stay(void **)
 {
     static const struct {
         const char *text, *shown;
@@ -63,7 +63,6 @@ static void test_only_characters_that_can_be_shown_stay(void **state)
         {"\xe2\xc3\xa9", "?\xc3\xa9"},
     };
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
         char text[32];
 

@@ -31,9 +31,8 @@ static struct version_vector clock_random(struct prng *prng)
     return clock;
 }
 
-static void test_actors_are_ordered_by_run_then_number(void **state)
+static void test_actors_are_ordered_by_run_then_number(void **)
 {
-    (void)state;
     assert_true(actor_compare(actor_a, actor_b) < 0);
     assert_true(actor_compare(actor_b, actor_c) < 0);
     assert_true(actor_compare(actor_c, actor_a) > 0);
@@ -43,11 +42,10 @@ static void test_actors_are_ordered_by_run_then_number(void **state)
     assert_int_equal(dot_compare(dot(actor_a, 2), dot(actor_a, 2)), 0);
 }
 
-static void test_an_entry_covers_all_dots_up_to_its_counter(void **state)
+static void test_an_entry_covers_all_dots_up_to_its_counter(void **)
 {
     CLEANUP(version_vector_fini) struct version_vector clock = {0};
 
-    (void)state;
     version_vector_add(&clock, dot(actor_b, 3));
     assert_true(version_vector_covers(&clock, dot(actor_b, 1)));
     assert_true(version_vector_covers(&clock, dot(actor_b, 3)));
@@ -57,11 +55,10 @@ static void test_an_entry_covers_all_dots_up_to_its_counter(void **state)
     assert_int_equal(version_vector_counter(&clock, actor_c), 0);
 }
 
-static void test_adding_an_older_dot_changes_nothing(void **state)
+static void test_adding_an_older_dot_changes_nothing(void **)
 {
     CLEANUP(version_vector_fini) struct version_vector clock = {0};
 
-    (void)state;
     version_vector_add(&clock, dot(actor_c, 5));
     version_vector_add(&clock, dot(actor_c, 2));
     version_vector_add(&clock, dot(actor_a, 1));
@@ -70,11 +67,10 @@ static void test_adding_an_older_dot_changes_nothing(void **state)
     assert_int_equal(actor_compare(clock.at[0].actor, actor_a), 0);
 }
 
-static void test_a_join_is_the_least_clock_above_both(void **state)
+static void test_a_join_is_the_least_clock_above_both(void **)
 {
     struct prng prng = {.state = 1};
 
-    (void)state;
     for (unsigned round = 0; round < ROUNDS; round++) {
         CLEANUP(version_vector_fini) struct version_vector a = clock_random(&prng);
         CLEANUP(version_vector_fini) struct version_vector b = clock_random(&prng);
@@ -98,11 +94,10 @@ static void test_a_join_is_the_least_clock_above_both(void **state)
     }
 }
 
-static void test_a_clock_survives_encoding(void **state)
+static void test_a_clock_survives_encoding(void **)
 {
     struct prng prng = {.state = 2};
 
-    (void)state;
     for (unsigned round = 0; round < ROUNDS; round++) {
         CLEANUP(version_vector_fini) struct version_vector clock = clock_random(&prng);
         CLEANUP(version_vector_fini) struct version_vector decoded = {0};
@@ -141,11 +136,10 @@ static bool decodes(struct dot first, struct dot second, size_t cut)
     return decoded;
 }
 
-static void test_what_is_not_canonical_is_refused(void **state)
+static void test_what_is_not_canonical_is_refused(void **)
 {
     const struct actor nobody = {.run = 1, .e = 0};
 
-    (void)state;
     assert_true(decodes(dot(actor_a, 1), dot(actor_b, VERSION_VECTOR_COUNTER_MAX), 0));
     assert_false(decodes(dot(actor_b, 1), dot(actor_a, 1), 0));
     assert_false(decodes(dot(actor_a, 1), dot(actor_a, 2), 0));
@@ -156,13 +150,12 @@ static void test_what_is_not_canonical_is_refused(void **state)
         assert_false(decodes(dot(actor_a, 1), dot(actor_b, 1), cut));
 }
 
-static void test_a_count_beyond_the_limit_is_refused_before_room_is_made(void **state)
+static void test_a_count_beyond_the_limit_is_refused_before_room_is_made(void **)
 {
     CLEANUP(version_vector_fini) struct version_vector clock = {0};
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct reader reader;
 
-    (void)state;
     buffer_append_u16(&buffer, VERSION_VECTOR_ENTRIES_MAX + 1);
     for (uint64_t i = 1; i <= VERSION_VECTOR_ENTRIES_MAX + 1; i++) {
         buffer_append_u64(&buffer, i);

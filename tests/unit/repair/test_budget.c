@@ -68,41 +68,36 @@ static uint64_t percent_beside(unsigned requests, unsigned busy, enum budget_pac
     return percent_of(&(struct loop){.budget.pace = pace, .requests = requests, .busy = busy});
 }
 
-static void test_an_idle_loop_works_in_large_portions_without_pauses(void **state)
+static void test_an_idle_loop_works_in_large_portions_without_pauses(void **)
 {
     struct budget budget = {0};
 
-    (void)state;
     assert_int_equal(budget_records(&budget), 1024);
     assert_int_equal(budget_bytes(&budget), 1 << 20);
     assert_int_equal(budget_spend(&budget, 0, 1024, 1 << 20), 0);
     assert_in_range(percent_beside(0, 0, PACE_GENTLE), 100, 103);
 }
 
-static void test_the_share_follows_the_idle_time_and_not_the_number_of_requests(void **state)
+static void test_the_share_follows_the_idle_time_and_not_the_number_of_requests(void **)
 {
-    (void)state;
     assert_in_range(percent_beside(1, 50, PACE_NORMAL), 65, 85);
     assert_int_equal(percent_beside(500, 50, PACE_NORMAL), percent_beside(1, 50, PACE_NORMAL));
     assert_in_range(percent_beside(1, 250, PACE_NORMAL), 30, 45);
 }
 
-static void test_a_saturated_loop_gives_more_than_a_tenth_of_its_time(void **state)
+static void test_a_saturated_loop_gives_more_than_a_tenth_of_its_time(void **)
 {
-    (void)state;
     assert_int_equal(percent_beside(1, 1000, PACE_NORMAL), 15);
     assert_int_equal(percent_beside(500, 1000, PACE_NORMAL), 15);
 }
 
-static void test_a_slow_machine_keeps_time_for_requests(void **state)
+static void test_a_slow_machine_keeps_time_for_requests(void **)
 {
-    (void)state;
     assert_in_range(3 * percent_of(&(struct loop){.requests = 1, .busy = 50, .slower = 2}), 30, 70);
 }
 
-static void test_the_paces_differ_under_any_load(void **state)
+static void test_the_paces_differ_under_any_load(void **)
 {
-    (void)state;
     for (unsigned busy = 100; busy <= 1000; busy += 450) {
         assert_in_range(percent_beside(1, busy, PACE_NORMAL),
                         percent_beside(1, busy, PACE_GENTLE) + 1,
@@ -111,11 +106,10 @@ static void test_the_paces_differ_under_any_load(void **state)
     }
 }
 
-static void test_it_backs_off_while_requests_wait_longer_than_usual(void **state)
+static void test_it_backs_off_while_requests_wait_longer_than_usual(void **)
 {
     struct loop loop = {.requests = 1, .busy = 50, .waits_us = 40000};
 
-    (void)state;
     assert_in_range(percent_of(&loop), 65, 85); /* slow requests alone are no reason */
     loop.waits_us = 60000;
     (void)work(&loop, 200);
@@ -124,30 +118,27 @@ static void test_it_backs_off_while_requests_wait_longer_than_usual(void **state
     assert_in_range(percent_of(&loop), 65, 85);
 }
 
-static void test_it_nearly_stops_while_the_disk_is_behind(void **state)
+static void test_it_nearly_stops_while_the_disk_is_behind(void **)
 {
     struct loop loop = {.sample.disk_ms = 500};
 
-    (void)state;
     (void)work(&loop, 200);
     assert_in_range(work(&loop, 1000), 1, RECORDS_A_SECOND / 100);
     loop.sample.disk_ms = 100;
     assert_in_range(percent_of(&loop), 100, 103);
 }
 
-static void test_large_records_take_more_of_the_share(void **state)
+static void test_large_records_take_more_of_the_share(void **)
 {
     struct loop loop = {.requests = 1, .busy = 1000, .size = 70000};
 
-    (void)state;
     (void)work(&loop, 2000);
     assert_in_range(work(&loop, 1000) * loop.size, BUDGET_BYTES_PER_US * 140000,
                     BUDGET_BYTES_PER_US * 150000);
 }
 
-static void test_the_limit_of_bytes_holds_with_and_without_requests(void **state)
+static void test_the_limit_of_bytes_holds_with_and_without_requests(void **)
 {
-    (void)state;
     for (unsigned requests = 0; requests < 2; requests++) {
         struct loop loop = {.budget.bytes_per_s = 100000, .requests = requests, .size = 50000};
 
@@ -157,11 +148,10 @@ static void test_the_limit_of_bytes_holds_with_and_without_requests(void **state
     }
 }
 
-static void test_load_is_noticed_within_a_tick_and_forgotten_within_a_second(void **state)
+static void test_load_is_noticed_within_a_tick_and_forgotten_within_a_second(void **)
 {
     struct loop loop = {0};
 
-    (void)state;
     (void)work(&loop, 1000);
     loop.requests = 100;
     (void)work(&loop, TICK_MS);
@@ -173,11 +163,10 @@ static void test_load_is_noticed_within_a_tick_and_forgotten_within_a_second(voi
     assert_false(budget_is_loaded(&loop.budget));
 }
 
-static void test_the_estimate_is_the_time_that_such_work_took(void **state)
+static void test_the_estimate_is_the_time_that_such_work_took(void **)
 {
     struct loop loops[] = {{.requests = 0}, {.requests = 1, .busy = 1000}, {.every_ms = 2}};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(loops); i++) {
         uint64_t records;
 
@@ -187,11 +176,10 @@ static void test_the_estimate_is_the_time_that_such_work_took(void **state)
     }
 }
 
-static void test_the_estimate_forgets_a_load_that_has_just_ended(void **state)
+static void test_the_estimate_forgets_a_load_that_has_just_ended(void **)
 {
     struct loop loop = {.requests = 100, .busy = 1000};
 
-    (void)state;
     (void)work(&loop, 2000);
     loop.requests = loop.busy = 0;
     (void)work(&loop, TICK_MS);

@@ -26,12 +26,11 @@ static void compare(struct coverage *coverage, unsigned member)
     coverage_end(coverage, (struct merkle_owner){member, 0, 1}, (struct merkle_range){0}, 1);
 }
 
-static void test_a_doubt_ends_with_new_comparisons_with_all_owners(void **state)
+static void test_a_doubt_ends_with_new_comparisons_with_all_owners(void **)
 {
     struct layout *layout = layout_with(1);
     struct coverage coverage;
 
-    (void)state;
     coverage_init(&coverage, layout, self);
     compare(&coverage, 2);
     coverage_distrust(&coverage, 0);
@@ -45,12 +44,11 @@ static void test_a_doubt_ends_with_new_comparisons_with_all_owners(void **state)
 }
 
 /* A restored node learns that the switch was agreed on while it is still copying. */
-static void test_a_partition_that_was_not_copied_before_the_switch_is_doubted(void **state)
+static void test_a_partition_that_was_not_copied_before_the_switch_is_doubted(void **)
 {
     struct layout *from = layout_with(0), *to = layout_with(1);
     struct coverage copying, switching, stable;
 
-    (void)state;
     coverage_init(&copying, to, self);
     coverage_expect(&copying, from);
     assert_int_equal(copying.untrusted, 0);

@@ -28,21 +28,19 @@ static struct budget busy(void)
     return (struct budget){.share = BUSY_SHARE};
 }
 
-static void test_many_nodes_begin_fewer_each(void **state)
+static void test_many_nodes_begin_fewer_each(void **)
 {
     struct handoff_sender sender = {0};
 
-    (void)state;
     while (handoff_may_send(&sender, &idle, 64, 0))
         handoff_sent(&sender, 1);
     assert_int_equal(sender.under_way, 16);
 }
 
-static void test_a_credit_is_used_in_portions_after_its_pause(void **state)
+static void test_a_credit_is_used_in_portions_after_its_pause(void **)
 {
     struct handoff_sender sender = {0};
 
-    (void)state;
     handoff_acked(&sender, (struct handoff_credit){1500, 7}, 0);
     assert_int_equal(portion(&sender, &idle, 1, 6), 0);
     assert_int_equal(portion(&sender, &idle, 1, 7), 1024);
@@ -54,32 +52,29 @@ static void test_a_credit_is_used_in_portions_after_its_pause(void **state)
     assert_int_equal(sender.under_way, HANDOFF_CREDIT_MAX);
 }
 
-static void test_a_credit_expires(void **state)
+static void test_a_credit_expires(void **)
 {
     struct handoff_sender sender = {0};
 
-    (void)state;
     handoff_acked(&sender, (struct handoff_credit){1500, 0}, 0);
     assert_int_equal(portion(&sender, &idle, 1, HANDOFF_CREDIT_MS), HANDOFF_FIRST_MAX);
 }
 
-static void test_a_busy_sender_keeps_to_its_own_budget(void **state)
+static void test_a_busy_sender_keeps_to_its_own_budget(void **)
 {
     struct handoff_sender sender = {0};
     struct budget budget = busy();
 
-    (void)state;
     handoff_acked(&sender, (struct handoff_credit){HANDOFF_CREDIT_MAX, 0}, 1000);
     for (unsigned ms = 1000; ms < 1500; ms++)
         assert_in_range(portion(&sender, &budget, 1, ms), 0, budget_records(&budget));
     assert_in_range(sender.under_way, BUSY_RATE / 2, BUSY_RATE / 2 + budget_records(&budget));
 }
 
-static void test_begins_none_while_four_mebibytes_are_under_way(void **state)
+static void test_begins_none_while_four_mebibytes_are_under_way(void **)
 {
     struct handoff_sender sender = {0};
 
-    (void)state;
     assert_int_equal(portion(&sender, &idle, HANDOFF_BYTES_MAX - 1, 0), 1);
     assert_int_equal(portion(&sender, &idle, HANDOFF_BYTES_MAX, 1), 1);
     handoff_done(&sender, HANDOFF_BYTES_MAX - 1, false, 2);
@@ -88,11 +83,10 @@ static void test_begins_none_while_four_mebibytes_are_under_way(void **state)
     assert_true(handoff_may_send(&sender, &idle, 3, 2));
 }
 
-static void test_pauses_after_a_refusal_and_after_a_pass(void **state)
+static void test_pauses_after_a_refusal_and_after_a_pass(void **)
 {
     struct handoff_sender sender = {0};
 
-    (void)state;
     handoff_sent(&sender, 1);
     handoff_done(&sender, 1, true, 1000);
     assert_false(handoff_may_send(&sender, &idle, 3, 1000 + HANDOFF_REFUSED_MS - 1));
@@ -102,12 +96,11 @@ static void test_pauses_after_a_refusal_and_after_a_pass(void **state)
     assert_true(handoff_may_send(&sender, &idle, 3, 2000 + HANDOFF_PASS_MS));
 }
 
-static void test_an_owner_divides_its_credit_among_the_senders_of_late(void **state)
+static void test_an_owner_divides_its_credit_among_the_senders_of_late(void **)
 {
     struct handoff_receiver receiver = {0};
     uint64_t periods[8] = {0};
 
-    (void)state;
     for (unsigned i = 0; i < 8; i++)
         assert_int_equal(handoff_grant(&receiver, &periods[i], &idle, 100, 0).hints,
                          4096 / (i + 1));
@@ -119,14 +112,13 @@ static void test_an_owner_divides_its_credit_among_the_senders_of_late(void **st
 }
 
 /* Each hint is acked at once, so only the pauses hold the senders back. */
-static void test_many_idle_senders_keep_to_the_budget_of_a_busy_owner(void **state)
+static void test_many_idle_senders_keep_to_the_budget_of_a_busy_owner(void **)
 {
     struct handoff_sender senders[10] = {0};
     struct handoff_receiver receiver = {0};
     struct budget budget = busy();
     uint64_t periods[10] = {0}, hints = 0;
 
-    (void)state;
     for (unsigned turn = 0; turn < 100000; turn++) {
         const unsigned ms = 1000 + turn / 10, i = turn % 10;
 

@@ -283,22 +283,20 @@ static void assert_same(const struct fixture *f, unsigned a, unsigned b)
     assert_true(memcmp(f->owners[a].values, f->owners[b].values, sizeof(f->owners[a].values)) == 0);
 }
 
-static void test_item_hashes_of_all_sizes_are_those_of_earlier_releases(void **state)
+static void test_item_hashes_of_all_sizes_are_those_of_earlier_releases(void **)
 {
     uint64_t hash = 7;
 
-    (void)state;
     for (size_t size = 0; size <= 33; size++)
         hash = merkle_hash(hash, bytes_of("stored in checkpoints, of any size", size));
     assert_int_equal(hash, UINT64_C(0x585919febab67206));
 }
 
-static void test_every_bit_of_an_item_changes_about_half_of_its_hash(void **state)
+static void test_every_bit_of_an_item_changes_about_half_of_its_hash(void **)
 {
     uint8_t object[53] = {0};
     const uint64_t hash = merkle_hash(0, bytes_of(object, sizeof(object)));
 
-    (void)state;
     assert_int_equal(merkle_hash(7, bytes_of_string("stored in checkpoints")),
                      UINT64_C(0xeacde7ae270d14));
     for (unsigned bit = 0; bit < 8 * sizeof(object); bit++) {

@@ -24,11 +24,10 @@ static void let_c_go_ahead(struct world *w)
     want(w, A, change_of(CHANGE_REMOVE, C, C));
 }
 
-static void test_a_member_that_is_wanted_removed_leads_nobody_into_its_epoch(void **state)
+static void test_a_member_that_is_wanted_removed_leads_nobody_into_its_epoch(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     let_c_go_ahead(&w);
     tell(&w, C, A);
     assert_int_equal(w.nodes[A].epoch->number, 1);
@@ -39,11 +38,10 @@ static void test_a_member_that_is_wanted_removed_leads_nobody_into_its_epoch(voi
     assert_int_equal(w.nodes[C].removed_in, 2);
 }
 
-static void test_changes_that_an_epoch_lacks_come_with_the_next(void **state)
+static void test_changes_that_an_epoch_lacks_come_with_the_next(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     let_c_go_ahead(&w);
     tell(&w, C, B);
     tell(&w, B, A);
@@ -54,11 +52,10 @@ static void test_changes_that_an_epoch_lacks_come_with_the_next(void **state)
     assert_true(is_settled(&w, A));
 }
 
-static void test_an_agreement_counts_only_for_its_own_epoch(void **state)
+static void test_an_agreement_counts_only_for_its_own_epoch(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     world_init(&w, 2, 2);
     w.nodes[A].ready = w.nodes[B].ready = 1;
     tell(&w, B, A);
@@ -68,11 +65,10 @@ static void test_an_agreement_counts_only_for_its_own_epoch(void **state)
     assert_false(w.nodes[A].all_announced);
 }
 
-static void test_of_two_members_that_remove_each_other_one_stays(void **state)
+static void test_of_two_members_that_remove_each_other_one_stays(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     world_init(&w, 3, 3);
     want(&w, A, change_of(CHANGE_REMOVE, B, B));
     want(&w, B, change_of(CHANGE_REMOVE, A, A));
@@ -82,12 +78,11 @@ static void test_of_two_members_that_remove_each_other_one_stays(void **state)
     assert_int_not_equal(w.nodes[B].removed_in, 0);
 }
 
-static void test_a_minority_goes_on_only_by_force(void **state)
+static void test_a_minority_goes_on_only_by_force(void **)
 {
     struct change removal = change_of(CHANGE_REMOVE, B, B);
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     world_init(&w, 3, 3);
     w.side = 1 << A;
     want(&w, A, removal);
@@ -102,11 +97,10 @@ static void test_a_minority_goes_on_only_by_force(void **state)
 }
 
 /* The new half has no data yet, so only the count of members forbids its removal. */
-static void test_half_of_the_members_go_on_only_by_force(void **state)
+static void test_half_of_the_members_go_on_only_by_force(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     world_init(&w, 3, 6);
     w.dead = 1 << D | 1 << E | 1 << F;
     for (unsigned i = D; i <= F; i++)
@@ -129,11 +123,10 @@ static void keep(struct world *w, unsigned node, unsigned kept)
     step(w, node);
 }
 
-static void test_a_removal_can_be_taken_back_until_all_that_stay_want_it(void **state)
+static void test_a_removal_can_be_taken_back_until_all_that_stay_want_it(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     world_init(&w, 4, 4);
     want(&w, A, change_of(CHANGE_REMOVE, D, D));
     tell(&w, A, B);
@@ -150,11 +143,10 @@ static void test_a_removal_can_be_taken_back_until_all_that_stay_want_it(void **
     assert_int_equal(w.nodes[D].epoch->from->member_count, 4);
 }
 
-static void test_a_restarted_member_agrees_once_all_have_answered(void **state)
+static void test_a_restarted_member_agrees_once_all_have_answered(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     world_init(&w, 3, 3);
     crash(&w, A);
     tell(&w, B, A);
@@ -199,11 +191,10 @@ static void drain_e(struct world *w)
     tell(w, E, A);
 }
 
-static void test_a_leaving_member_stays_until_all_have_let_it_go(void **state)
+static void test_a_leaving_member_stays_until_all_have_let_it_go(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     drain_e(&w);
     agree_unheard(&w, 5, 1 << B | 1 << E);
     w.dead = w.side = 1 << B;
@@ -226,11 +217,10 @@ static void let_f_tempt_a(struct world *w)
     assert_true(is_settled(w, A));
 }
 
-static void test_a_leaving_member_does_not_vouch_for_a_new_one(void **state)
+static void test_a_leaving_member_does_not_vouch_for_a_new_one(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     drain_e(&w);
     want(&w, A, change_of(CHANGE_ADD, F, F));
     agree_unheard(&w, 5, 1 << B | 1 << C | 1 << F);
@@ -238,11 +228,10 @@ static void test_a_leaving_member_does_not_vouch_for_a_new_one(void **state)
     let_f_tempt_a(&w);
 }
 
-static void test_giving_up_an_old_member_does_not_make_a_minority_half(void **state)
+static void test_giving_up_an_old_member_does_not_make_a_minority_half(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     world_init(&w, 5, 6);
     want(&w, A, change_of(CHANGE_ADD, F, F));
     agree_unheard(&w, 5, 1 << B | 1 << C | 1 << F);
@@ -252,11 +241,10 @@ static void test_giving_up_an_old_member_does_not_make_a_minority_half(void **st
 }
 
 /* D is in both epochs 2, and E only in A's. */
-static void test_new_members_side_with_the_old_member_that_stays(void **state)
+static void test_new_members_side_with_the_old_member_that_stays(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     world_init(&w, 3, 5);
     want(&w, A, change_of(CHANGE_ADD, D, D));
     agree_unheard(&w, 3, 1 << B | 1 << C | 1 << D);
@@ -270,11 +258,10 @@ static void test_new_members_side_with_the_old_member_that_stays(void **state)
     assert_int_equal(w.nodes[A].epoch->from->member_count, 3);
 }
 
-static void test_halves_that_force_each_other_out_stay_apart(void **state)
+static void test_halves_that_force_each_other_out_stay_apart(void **)
 {
     CLEANUP(world_fini) struct world w;
 
-    (void)state;
     world_init(&w, 4, 4);
     w.side = 1 << A | 1 << B;
     force_out(&w, A, ~w.side);
@@ -388,9 +375,8 @@ static void run_schedule(struct world *w, unsigned seed, bool forces)
     w->side = w->slow = 0;
 }
 
-static void test_any_commands_without_force_keep_one_cluster(void **state)
+static void test_any_commands_without_force_keep_one_cluster(void **)
 {
-    (void)state;
     for (unsigned seed = 0; seed < schedules; seed++) {
         CLEANUP(world_fini) struct world w;
 
@@ -414,9 +400,8 @@ static void finish_at_a(struct world *w)
     } while (!is_settled(w, A));
 }
 
-static void test_forced_commands_that_spare_one_member_end_in_its_epoch(void **state)
+static void test_forced_commands_that_spare_one_member_end_in_its_epoch(void **)
 {
-    (void)state;
     for (unsigned seed = 0; seed < schedules; seed++) {
         CLEANUP(world_fini) struct world w;
 

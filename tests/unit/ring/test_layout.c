@@ -317,12 +317,11 @@ static void test_refuses_a_second_spelling_of_a_layout(void **state)
     buffer_fini(&longer);
 }
 
-static void test_refuses_random_bytes(void **state)
+static void test_refuses_random_bytes(void **)
 {
     struct prng prng = {.state = 1};
     struct layout *layout = NULL;
 
-    (void)state;
     for (unsigned round = 0; round < 20000; round++) {
         uint8_t bytes[120];
         size_t size = prng_below(&prng, sizeof(bytes));

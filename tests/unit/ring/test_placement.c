@@ -59,11 +59,10 @@ static void assert_near(double a, double b)
     assert_true(a - b < 0.001 && b - a < 0.001);
 }
 
-static void test_shares_are_proportional_to_weight(void **state)
+static void test_shares_are_proportional_to_weight(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f, 1024, 3, 6);
     f.nodes[2].weight = 2;
     fixture_fill(&f);
@@ -71,11 +70,10 @@ static void test_shares_are_proportional_to_weight(void **state)
         assert_near(share_of(&f, i), i == 2 ? 2 * 3072 / 7.0 : 3072 / 7.0);
 }
 
-static void test_no_node_gets_more_than_one_copy_and_the_rest_goes_to_the_others(void **state)
+static void test_no_node_gets_more_than_one_copy_and_the_rest_goes_to_the_others(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f, 1024, 3, 5);
     f.nodes[0].weight = 100;
     f.nodes[4].weight = 3;
@@ -86,11 +84,10 @@ static void test_no_node_gets_more_than_one_copy_and_the_rest_goes_to_the_others
         assert_near(share_of(&f, i), 1024 / 3.0);
 }
 
-static void test_no_zone_gets_more_than_one_copy_where_zones_suffice(void **state)
+static void test_no_zone_gets_more_than_one_copy_where_zones_suffice(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f, 256, 3, 8);
     fixture_zones(&f, 4);
     f.nodes[1].weight = 20; /* with node 5 in zone 1 */
@@ -102,11 +99,10 @@ static void test_no_zone_gets_more_than_one_copy_where_zones_suffice(void **stat
     assert_near(share_of(&f, 7), 512 / 6.0);
 }
 
-static void test_the_zone_limit_is_as_low_as_the_zones_allow(void **state)
+static void test_the_zone_limit_is_as_low_as_the_zones_allow(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f, 64, 3, 6);
     fixture_zones(&f, 3);
     assert_int_equal(water_fill_zone_limit(&f.input), 1);
@@ -120,12 +116,11 @@ static void test_the_zone_limit_is_as_low_as_the_zones_allow(void **state)
     assert_int_equal(water_fill_zone_limit(&f.input), 4);
 }
 
-static void test_targets_are_whole_and_complete(void **state)
+static void test_targets_are_whole_and_complete(void **)
 {
     struct fixture f;
     unsigned sum = 0;
 
-    (void)state;
     fixture_init(&f, 1024, 3, 7);
     fixture_fill(&f);
     for (unsigned i = 0; i < 7; i++) {
@@ -208,11 +203,10 @@ static void random_case(struct prng *prng, struct fixture *f)
 
 /* Uneven zones, weights of nine magnitudes, more copies than zones or nodes: a placement always
  * exists, and always keeps its promises. */
-static void test_places_any_members_within_their_limits(void **state)
+static void test_places_any_members_within_their_limits(void **)
 {
     struct prng prng = {.state = 5};
 
-    (void)state;
     for (unsigned c = 0; c < CASES; c++) {
         struct fixture f;
         struct placement p;
@@ -230,13 +224,12 @@ static void test_places_any_members_within_their_limits(void **state)
     }
 }
 
-static void test_first_owners_are_spread_evenly(void **state)
+static void test_first_owners_are_spread_evenly(void **)
 {
     struct fixture f;
     struct placement p;
     unsigned firsts[10] = {0};
 
-    (void)state;
     fixture_init(&f, 1024, 3, 10);
     fixture_zones(&f, 3);
     fixture_fill(&f);
@@ -248,13 +241,12 @@ static void test_first_owners_are_spread_evenly(void **state)
     placement_fini(&p);
 }
 
-static void test_fallbacks_are_spread_over_the_other_nodes(void **state)
+static void test_fallbacks_are_spread_over_the_other_nodes(void **)
 {
     struct fixture f;
     struct placement p;
     unsigned stands_in[10] = {0};
 
-    (void)state;
     fixture_init(&f, 1024, 3, 10);
     placement_init(&p, &f.input);
     for (unsigned q = 0; q < 1024; q++)
@@ -282,13 +274,12 @@ static unsigned count_moved(const struct placement *before, const struct placeme
 }
 
 /* The joining node has the highest id, so indexes mean the same nodes before and after. */
-static void test_a_joining_node_moves_little_more_than_its_share(void **state)
+static void test_a_joining_node_moves_little_more_than_its_share(void **)
 {
     struct fixture f;
     struct placement before;
     struct placement after;
 
-    (void)state;
     fixture_init(&f, 1024, 3, 9);
     f.nodes[9] = (struct placement_node){.id = 1000, .weight = 1};
     placement_init(&before, &f.input);
@@ -299,13 +290,12 @@ static void test_a_joining_node_moves_little_more_than_its_share(void **state)
     placement_fini(&after);
 }
 
-static void test_another_seed_is_another_placement(void **state)
+static void test_another_seed_is_another_placement(void **)
 {
     struct fixture f;
     struct placement a;
     struct placement b;
 
-    (void)state;
     fixture_init(&f, 64, 3, 9);
     placement_init(&a, &f.input);
     f.seed[0] ^= 1;
@@ -316,12 +306,11 @@ static void test_another_seed_is_another_placement(void **state)
 }
 
 /* Each member computes the fallbacks itself, so all releases must get the same ones. */
-static void test_placements_equal_those_of_0_12(void **state)
+static void test_placements_equal_those_of_0_12(void **)
 {
     struct prng prng = {.state = 12};
     uint64_t digest = 0;
 
-    (void)state;
     for (unsigned c = 0; c < CASES; c++) {
         struct fixture f;
         struct placement p;

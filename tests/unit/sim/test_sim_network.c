@@ -58,14 +58,13 @@ static struct bytes text(const char *string)
     return bytes_of_string(string);
 }
 
-static void test_heap_pops_by_time_then_by_order_of_pushing(void **state)
+static void test_heap_pops_by_time_then_by_order_of_pushing(void **)
 {
     struct heap heap = {0};
     struct heap_event event;
     struct prng prng = {.state = 1};
     uint64_t last_us = 0, last_seq = 0;
 
-    (void)state;
     for (int i = 0; i < 5000; i++)
         heap_push_at(&heap, prng_below(&prng, 100), HEAP_KIND_DRIVER, 0, 0);
     for (int i = 0; i < 5000; i++) {
@@ -81,11 +80,10 @@ static void test_heap_pops_by_time_then_by_order_of_pushing(void **state)
     heap_fini(&heap);
 }
 
-static void test_datagram_arrives_once_between_good_endpoints(void **state)
+static void test_datagram_arrives_once_between_good_endpoints(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     network_send(&f.network, 0, 1, text("hello"));
     assert_string_equal(run(&f, SECOND_US), "1dhello;");
@@ -94,12 +92,11 @@ static void test_datagram_arrives_once_between_good_endpoints(void **state)
     fixture_fini(&f);
 }
 
-static void test_datagrams_are_lost_and_repeated_as_often_as_told(void **state)
+static void test_datagrams_are_lost_and_repeated_as_often_as_told(void **)
 {
     struct fixture f;
     unsigned arrived = 0;
 
-    (void)state;
     fixture_init(&f);
     network_between(&f.network, 0, 1)->loss_per_million = 250000;
     network_between(&f.network, 0, 1)->repeat_per_million = 200000;
@@ -112,11 +109,10 @@ static void test_datagrams_are_lost_and_repeated_as_often_as_told(void **state)
     fixture_fini(&f);
 }
 
-static void test_one_way_block_stops_one_way(void **state)
+static void test_one_way_block_stops_one_way(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     network_block(&f.network, 0, 1, true);
     network_send(&f.network, 0, 1, text("lost"));
@@ -128,11 +124,10 @@ static void test_one_way_block_stops_one_way(void **state)
     fixture_fini(&f);
 }
 
-static void test_split_separates_groups_only(void **state)
+static void test_split_separates_groups_only(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     network_split(&f.network, (const uint8_t[]){0, 0, 1, 1});
     network_send(&f.network, 0, 2, text("across"));
@@ -142,13 +137,12 @@ static void test_split_separates_groups_only(void **state)
     fixture_fini(&f);
 }
 
-static void test_stream_keeps_order_under_loss_and_delay(void **state)
+static void test_stream_keeps_order_under_loss_and_delay(void **)
 {
     struct fixture f;
     network_stream stream;
     char want[200] = "1a;0c;", one[8];
 
-    (void)state;
     fixture_init(&f);
     network_set_all(&f.network, &(struct network_conditions){.loss_per_million = 300000,
                                                              .delay_min_us = 10,
@@ -170,12 +164,11 @@ static void test_stream_keeps_order_under_loss_and_delay(void **state)
     fixture_fini(&f);
 }
 
-static void test_stream_stalls_while_blocked_and_goes_on(void **state)
+static void test_stream_stalls_while_blocked_and_goes_on(void **)
 {
     struct fixture f;
     network_stream stream;
 
-    (void)state;
     fixture_init(&f);
     stream = network_connect(&f.network, 0, 1, 0);
     (void)run(&f, SECOND_US);
@@ -189,12 +182,11 @@ static void test_stream_stalls_while_blocked_and_goes_on(void **state)
     fixture_fini(&f);
 }
 
-static void test_stream_breaks_for_its_sender_after_a_long_stall(void **state)
+static void test_stream_breaks_for_its_sender_after_a_long_stall(void **)
 {
     struct fixture f;
     network_stream stream;
 
-    (void)state;
     fixture_init(&f);
     stream = network_connect(&f.network, 0, 1, 0);
     (void)run(&f, SECOND_US);
@@ -208,12 +200,11 @@ static void test_stream_breaks_for_its_sender_after_a_long_stall(void **state)
     fixture_fini(&f);
 }
 
-static void test_killed_process_resets_its_streams_and_refuses_new_ones(void **state)
+static void test_killed_process_resets_its_streams_and_refuses_new_ones(void **)
 {
     struct fixture f;
     network_stream stream;
 
-    (void)state;
     fixture_init(&f);
     stream = network_connect(&f.network, 0, 1, 0);
     (void)run(&f, SECOND_US);
@@ -229,12 +220,11 @@ static void test_killed_process_resets_its_streams_and_refuses_new_ones(void **s
     fixture_fini(&f);
 }
 
-static void test_machine_without_power_is_silent_and_forgets(void **state)
+static void test_machine_without_power_is_silent_and_forgets(void **)
 {
     struct fixture f;
     network_stream stream;
 
-    (void)state;
     fixture_init(&f);
     stream = network_connect(&f.network, 0, 1, 0);
     (void)run(&f, SECOND_US);
@@ -247,12 +237,11 @@ static void test_machine_without_power_is_silent_and_forgets(void **state)
     fixture_fini(&f);
 }
 
-static void test_broken_stream_loses_what_is_under_way(void **state)
+static void test_broken_stream_loses_what_is_under_way(void **)
 {
     struct fixture f;
     network_stream stream;
 
-    (void)state;
     fixture_init(&f);
     stream = network_connect(&f.network, 0, 1, 0);
     (void)run(&f, SECOND_US);
@@ -293,11 +282,10 @@ static uint64_t trace_of(uint64_t seed)
     return trace;
 }
 
-static void test_line_delays_queues_and_is_cut(void **state)
+static void test_line_delays_queues_and_is_cut(void **)
 {
     struct fixture f;
 
-    (void)state;
     fixture_init(&f);
     f.network.sites[0] = f.network.sites[1] = 0;
     f.network.sites[2] = 1;
@@ -316,14 +304,13 @@ static void test_line_delays_queues_and_is_cut(void **state)
 }
 
 /* The line sends a segment of 1,448 bytes a second, and its queue is full with two. */
-static void test_full_line_is_shared_and_a_cut_costs_its_queue(void **state)
+static void test_full_line_is_shared_and_a_cut_costs_its_queue(void **)
 {
     static const uint8_t large[20 * 1448];
     struct fixture f;
     struct network_line *line = &f.network.lines[0][1];
     network_stream bulk, small;
 
-    (void)state;
     fixture_init(&f);
     f.network.sites[0] = f.network.sites[1] = 0;
     f.network.sites[2] = 1;
@@ -345,9 +332,8 @@ static void test_full_line_is_shared_and_a_cut_costs_its_queue(void **state)
     fixture_fini(&f);
 }
 
-static void test_same_seed_same_trace(void **state)
+static void test_same_seed_same_trace(void **)
 {
-    (void)state;
     assert_int_equal(trace_of(1), trace_of(1));
     assert_int_not_equal(trace_of(1), trace_of(2));
 }

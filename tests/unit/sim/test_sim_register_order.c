@@ -49,9 +49,8 @@ static bool fits(struct history_op *ops, unsigned count)
     return !history_check(&(struct history){.ops = ops, .count = count}, &limits, &culprit);
 }
 
-static void test_reads_follow_the_writes_that_have_ended(void **state)
+static void test_reads_follow_the_writes_that_have_ended(void **)
 {
-    (void)state;
     FITS(PUT(1, 1, 7), PUT(2, 2, 8), GET(2, 1, 7));
     MISFITS(PUT(1, 1, 7), PUT(2, 2, 8), GET(3, 1, 7));
     FITS(PUT(1, 1, 7), ABSENT(1));
@@ -61,9 +60,8 @@ static void test_reads_follow_the_writes_that_have_ended(void **state)
     MISFITS(PUT(1, 1, 7), GET(1, 1, 8));
 }
 
-static void test_versions_grow_and_have_one_write_each(void **state)
+static void test_versions_grow_and_have_one_write_each(void **)
 {
-    (void)state;
     FITS(PUT(1, 2, 7), PUT(1, 1, 8));
     MISFITS(PUT(1, 2, 7), PUT(2, 1, 8));
     MISFITS(PUT(1, 1, 7), PUT(1, 1, 7));
@@ -71,9 +69,8 @@ static void test_versions_grow_and_have_one_write_each(void **state)
     MISFITS(PUT(1, 1, 7), PUT(2, 102, 8));
 }
 
-static void test_conditions_and_sums(void **state)
+static void test_conditions_and_sums(void **)
 {
-    (void)state;
     FITS(CREATE(1, 1), OP(1, DELETE, DONE, .version = 2), CREATE(1, 3));
     MISFITS(CREATE(1, 1), CREATE(1, 2));
     FITS(PUT(1, 1, 7),
@@ -88,9 +85,8 @@ static void test_conditions_and_sums(void **state)
     MISFITS(PUT(1, 1, 7), OP(2, ADD, NO_SUM, .amount = 1));
 }
 
-static void test_an_unanswered_write_happens_later_and_once(void **state)
+static void test_an_unanswered_write_happens_later_and_once(void **)
 {
-    (void)state;
     FITS(LOST(1, PUT, 7), PUT(2, 1, 8), GET(9, 2, 7));
     MISFITS(LOST(1, PUT, 7), PUT(2, 1, 8), GET(9, 2, 6));
     MISFITS(LOST(1, PUT, 7), GET(2, 1, 7), PUT(3, 2, 8), GET(9, 3, 7));
@@ -99,9 +95,8 @@ static void test_an_unanswered_write_happens_later_and_once(void **state)
     MISFITS(PUT(1, 1, 7), LOST(2, DELETE, 0), ABSENT(3), PUT(4, 2, 8));
 }
 
-static void test_an_expiry_is_on_time_and_final(void **state)
+static void test_an_expiry_is_on_time_and_final(void **)
 {
-    (void)state;
     FITS(LEASE(1, 1), GET(3, 1, 0), CREATE(4, 2));
     MISFITS(LEASE(1, 1), CREATE(3, 2));
     MISFITS(LEASE(1, 1), GET(4, 1, 0));
@@ -111,9 +106,8 @@ static void test_an_expiry_is_on_time_and_final(void **state)
     MISFITS(SLOW_LEASE, GET(4, 1, 0), ABSENT(5), OP(6, TOUCH, DONE, .version = 2));
 }
 
-static void test_a_listing_may_miss_a_renewal_only_while_that_is_late(void **state)
+static void test_a_listing_may_miss_a_renewal_only_while_that_is_late(void **)
 {
-    (void)state;
 #define UNLISTED(at) OP(at, GET, DONE, .caller = HISTORY_LISTER)
 #define SLOW_RENEWAL OP(2, TOUCH, DONE, .version = 2, .end_us = 6 * SECOND_US)
     FITS(LEASE(1, 1), SLOW_RENEWAL, UNLISTED(5));
@@ -122,9 +116,8 @@ static void test_a_listing_may_miss_a_renewal_only_while_that_is_late(void **sta
     MISFITS(LEASE(1, 1), SLOW_RENEWAL, UNLISTED(7));
 }
 
-static void test_a_later_request_settles_a_failed_write(void **state)
+static void test_a_later_request_settles_a_failed_write(void **)
 {
-    (void)state;
 #define FAILED(applied_s)                                                                          \
     OP(2, PUT, UNKNOWN, .version = 2, .value.number = 8, .applied_us = (applied_s) * SECOND_US)
     FITS(PUT(1, 1, 7), FAILED(5), GET(4, 1, 7), GET(6, 2, 8));
@@ -133,9 +126,8 @@ static void test_a_later_request_settles_a_failed_write(void **state)
     MISFITS(OP(1, DELETE, DONE, .version = 1), FAILED(3), ABSENT(4), GET(6, 2, 8));
 }
 
-static void test_an_import_is_above_the_versions_of_its_source(void **state)
+static void test_an_import_is_above_the_versions_of_its_source(void **)
 {
-    (void)state;
     FITS(OP(1, PUT, DONE, .version = 8, .after_version = 7, .rival_version = 7));
     MISFITS(OP(1, PUT, DONE, .version = 8, .after_version = 7, .rival_version = 8));
 }

@@ -52,33 +52,28 @@ static void answer_put(struct history *history, unsigned at, int number)
 
 /* The operations: `at` is where it happens, `to` another node. */
 
-static void op_read(struct history *history, unsigned at, unsigned to)
+static void op_read(struct history *history, unsigned at, unsigned)
 {
-    (void)to;
     (void)read_some(history, at);
 }
 
-static void op_put(struct history *history, unsigned at, unsigned to)
+static void op_put(struct history *history, unsigned at, unsigned)
 {
-    (void)to;
     answer_put(history, at, history_put(history, at, any_token(history), NO_EVENT));
 }
 
-static void op_overwrite(struct history *history, unsigned at, unsigned to)
+static void op_overwrite(struct history *history, unsigned at, unsigned)
 {
-    (void)to;
     answer_put(history, at, history_put(history, at, read_some(history, at), NO_EVENT));
 }
 
-static void op_delete(struct history *history, unsigned at, unsigned to)
+static void op_delete(struct history *history, unsigned at, unsigned)
 {
-    (void)to;
     history_delete(history, at, any_token(history));
 }
 
-static void op_delete_read(struct history *history, unsigned at, unsigned to)
+static void op_delete_read(struct history *history, unsigned at, unsigned)
 {
-    (void)to;
     history_delete(history, at, read_some(history, at));
 }
 
@@ -87,11 +82,10 @@ static void op_replicate(struct history *history, unsigned at, unsigned to)
     history_replicate(history, at, to);
 }
 
-static void op_send(struct history *history, unsigned at, unsigned to)
+static void op_send(struct history *history, unsigned at, unsigned)
 {
     struct history_sent *flight = &history->flights[history->flight_count];
 
-    (void)to;
     if (history->flight_count == FLIGHTS_MAX)
         return;
     buffer_clear(&flight->bytes);
@@ -101,12 +95,11 @@ static void op_send(struct history *history, unsigned at, unsigned to)
 }
 
 /* Late, in any order, perhaps twice. */
-static void op_arrive(struct history *history, unsigned at, unsigned to)
+static void op_arrive(struct history *history, unsigned at, unsigned)
 {
     unsigned index = history->flight_count ? history_below(history, history->flight_count) : 0;
     struct history_sent flight = history->flights[index];
 
-    (void)to;
     if (history->flight_count == 0)
         return;
     history_receive(history, at, buffer_bytes(&flight.bytes), flight.events);
@@ -144,11 +137,10 @@ static void op_retry(struct history *history, unsigned at, unsigned to)
     answer_put(history, at, history_put(history, at, history->events[first].token, (int)first));
 }
 
-static void op_restart(struct history *history, unsigned at, unsigned to)
+static void op_restart(struct history *history, unsigned at, unsigned)
 {
     struct history_node *node = &history->nodes[at];
 
-    (void)to;
     if (history->mutant == MUTANT_ACTOR_SURVIVES_RESTART)
         return;
     node->run = prng_next(&history->prng);
@@ -157,13 +149,12 @@ static void op_restart(struct history *history, unsigned at, unsigned to)
 }
 
 /* The put was never sent or answered, but its bytes may have reached the disk. */
-static void op_fail_write(struct history *history, unsigned at, unsigned to)
+static void op_fail_write(struct history *history, unsigned at, unsigned)
 {
     struct history_node *node = &history->nodes[at];
     struct history_record before = {0};
     struct actor mint;
 
-    (void)to;
     history_record_copy(&before, &node->record);
     (void)history_put(history, at, any_token(history), NO_EVENT);
     mint = node->record.mint;
@@ -176,12 +167,11 @@ static void op_fail_write(struct history *history, unsigned at, unsigned to)
         node->record.mint = mint;
 }
 
-static void op_expire(struct history *history, unsigned at, unsigned to)
+static void op_expire(struct history *history, unsigned at, unsigned)
 {
     struct history_record *record = &history->nodes[at].record;
     uint64_t dropped = history_values(&record->object);
 
-    (void)to;
     history->wall_ms += history_below(history, 40);
     if (history->event_count == EVENTS_MAX)
         return;
@@ -195,21 +185,18 @@ static void op_expire(struct history *history, unsigned at, unsigned to)
     history_check(history, record);
 }
 
-static void op_lose(struct history *history, unsigned at, unsigned to)
+static void op_lose(struct history *history, unsigned at, unsigned)
 {
-    (void)to;
     history_record_fini(&history->nodes[at].record);
 }
 
-static void op_sync(struct history *history, unsigned at, unsigned to)
+static void op_sync(struct history *history, unsigned at, unsigned)
 {
-    (void)to;
     history_record_copy(&history->nodes[at].synced, &history->nodes[at].record);
 }
 
-static void op_back_up(struct history *history, unsigned at, unsigned to)
+static void op_back_up(struct history *history, unsigned at, unsigned)
 {
-    (void)to;
     history_record_copy(&history->nodes[at].backup, &history->nodes[at].record);
 }
 
@@ -226,9 +213,8 @@ static void op_restore(struct history *history, unsigned at, unsigned to)
 }
 
 /* The store falls back beneath a running process, which mints again only when others told it. */
-static void op_rewind(struct history *history, unsigned at, unsigned to)
+static void op_rewind(struct history *history, unsigned at, unsigned)
 {
-    (void)to;
     history_record_copy(&history->nodes[at].record, &history->nodes[at].backup);
     history->nodes[at].doubtful = true;
 }
@@ -267,12 +253,11 @@ static void op_settle(struct history *history, unsigned at, unsigned to)
     history->retryable = 0;
 }
 
-static void op_strip(struct history *history, unsigned at, unsigned to)
+static void op_strip(struct history *history, unsigned at, unsigned)
 {
     CLEANUP(buffer_fini) struct buffer bytes = {0};
     struct history_record *record = &history->nodes[at].record;
 
-    (void)to;
     object_encode(&record->object, &bytes);
     if (!(history->strips_left & 1U << at) ||
         !bytes_equal(buffer_bytes(&bytes), buffer_bytes(&history->settled)))

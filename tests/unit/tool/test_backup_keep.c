@@ -29,9 +29,8 @@ static void check(const char *text, unsigned incomplete, const char *wanted)
     assert_string_equal(found, wanted);
 }
 
-static void test_each_rule_keeps_its_backups(void **state)
+static void test_each_rule_keeps_its_backups(void **)
 {
-    (void)state;
     check("3", 0, "kkk.......");
     check("1s", 0, "k.........");
     check("960min", 0, "kkk.......");
@@ -43,20 +42,18 @@ static void test_each_rule_keeps_its_backups(void **state)
     check("2, monthly=2,480m", 0, "kk...k....");
 }
 
-static void test_the_newest_backup_without_damaged_keys_stays(void **state)
+static void test_the_newest_backup_without_damaged_keys_stays(void **)
 {
-    (void)state;
     check("1", 0xf, "k...k.....");
 }
 
 /* The days begin at the first, third and sixth backup. The third and the fourth are incomplete. */
-static void test_each_period_keeps_its_last_whole_backup_too(void **state)
+static void test_each_period_keeps_its_last_whole_backup_too(void **)
 {
-    (void)state;
     check("daily=3", 1 << 2 | 1 << 3, "k.k.kk...");
 }
 
-static void test_minutes_that_may_be_months_remove_no_old_backup(void **state)
+static void test_minutes_that_may_be_months_remove_no_old_backup(void **)
 {
     const struct keep_state newest = {.newest_ms = MONDAY_2_MARCH_2026};
     const struct {
@@ -66,7 +63,6 @@ static void test_minutes_that_may_be_months_remove_no_old_backup(void **state)
     } cases[] = {{"6m", 14, true},         {"6m", 13, false},   {"90m", 30, true},
                  {"6m,daily=7", 30, true}, {"6min", 30, false}, {"90m,daily=7", 30, false}};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
         struct keep_rules rules;
 
@@ -92,9 +88,8 @@ static void check_dates(const char *days, unsigned today, const char *wanted)
     assert_string_equal(found, wanted);
 }
 
-static void test_a_wrong_date_is_replaced_by_the_next_right_one(void **state)
+static void test_a_wrong_date_is_replaced_by_the_next_right_one(void **)
 {
-    (void)state;
     check_dates("12234", 9, "12234");
     check_dates("12834", 9, "12334"); /* the clock was ahead */
     check_dates("34156", 9, "34556"); /* it was behind */

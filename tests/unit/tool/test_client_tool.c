@@ -29,11 +29,10 @@
         assert_false(PARSE(&refused_, NULL, __VA_ARGS__));                                         \
     } while (0)
 
-static void test_flags_become_options_and_only_those_named_are_set(void **state)
+static void test_flags_become_options_and_only_those_named_are_set(void **)
 {
     CLEANUP(arguments_fini) struct arguments a;
 
-    (void)state;
     assert_true(PARSE(&a, NULL, "put", "b", "k", "v", "-n", "3", "-w=all", "--pw", "quorum", "--dw",
                       "one", "--timeout-ms", "250", "--no-sloppy", "--ttl-ms=9"));
     assert_int_equal(a.command, COMMAND_PUT);
@@ -50,11 +49,10 @@ static void test_flags_become_options_and_only_those_named_are_set(void **state)
     assert_string_equal(a.positional[2], "v");
 }
 
-static void test_nodes_come_from_flags_then_the_variable_then_the_default(void **state)
+static void test_nodes_come_from_flags_then_the_variable_then_the_default(void **)
 {
     CLEANUP(arguments_fini) struct arguments flag, variable, neither;
 
-    (void)state;
     assert_true(PARSE(&flag, "x:1", "status", "--node", "a:1", "--node=b:2"));
     assert_int_equal(flag.node_count, 2);
     assert_string_equal(flag.nodes[1], "b:2");
@@ -75,9 +73,8 @@ static void test_nodes_come_from_flags_then_the_variable_then_the_default(void *
     REFUSES("status", "--node", "::1");
 }
 
-static void test_commands_name_only_flags_that_exist(void **state)
+static void test_commands_name_only_flags_that_exist(void **)
 {
-    (void)state;
     for (enum command command = 1; command < help_command_count; command++) {
         const char *named = help_commands[command].flags;
         size_t size = 0;
@@ -93,9 +90,8 @@ static void test_commands_name_only_flags_that_exist(void **state)
     }
 }
 
-static void test_the_example_of_each_command_is_accepted(void **state)
+static void test_the_example_of_each_command_is_accepted(void **)
 {
-    (void)state;
     for (enum command command = 1; command < help_command_count; command++) {
         CLEANUP(arguments_fini) struct arguments parsed;
         char line[200], *words[20] = {line}, *rest = line;
@@ -110,28 +106,25 @@ static void test_the_example_of_each_command_is_accepted(void **state)
     }
 }
 
-static void test_a_context_is_decoded(void **state)
+static void test_a_context_is_decoded(void **)
 {
     CLEANUP(arguments_fini) struct arguments a;
 
-    (void)state;
     assert_true(PARSE(&a, NULL, "del", "b", "k", "--context", "dG9rZW4="));
     assert_int_equal(a.options.context.size, 5);
     assert_memory_equal(a.options.context.data, "token", 5);
 }
 
-static void test_a_value_may_begin_with_a_dash_after_two(void **state)
+static void test_a_value_may_begin_with_a_dash_after_two(void **)
 {
     CLEANUP(arguments_fini) struct arguments a;
 
-    (void)state;
     assert_true(PARSE(&a, NULL, "put", "b", "k", "--", "-v"));
     assert_string_equal(a.positional[2], "-v");
 }
 
-static void test_refuses_command_lines_that_cannot_be_meant(void **state)
+static void test_refuses_command_lines_that_cannot_be_meant(void **)
 {
-    (void)state;
     REFUSES("frobnicate");
     REFUSES("get", "b");
     REFUSES("get", "b", "k", "x");
@@ -158,7 +151,7 @@ static void test_refuses_command_lines_that_cannot_be_meant(void **state)
     }
 }
 
-static void test_base64_follows_the_standard(void **state)
+static void test_base64_follows_the_standard(void **)
 {
     static const char *const pairs[][2] = {{"", ""},
                                            {"f", "Zg=="},
@@ -170,7 +163,6 @@ static void test_base64_follows_the_standard(void **state)
     static const char *const bad[] = {
         "Z", "Zg=", "Z===", "====", "Zm=v", "Zm9v\n", "Zm9-", "Zm9\xff"};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(pairs); i++) {
         CLEANUP(buffer_fini) struct buffer text = {0}, bytes = {0};
 
@@ -186,11 +178,10 @@ static void test_base64_follows_the_standard(void **state)
     }
 }
 
-static void test_quantiles_are_right_to_three_percent(void **state)
+static void test_quantiles_are_right_to_three_percent(void **)
 {
     struct histogram histogram = {0};
 
-    (void)state;
     assert_int_equal(histogram_quantile(&histogram, 990), 0);
     for (uint64_t us = 1; us <= 100000; us++)
         histogram_add(&histogram, us);
@@ -201,13 +192,12 @@ static void test_quantiles_are_right_to_three_percent(void **state)
     assert_true(histogram.max_us == UINT64_MAX);
 }
 
-static void test_answers_become_json_with_bytes_in_base64(void **state)
+static void test_answers_become_json_with_bytes_in_base64(void **)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     const uint8_t byte = 0xff;
     json_t *json, *list;
 
-    (void)state;
     pack_map(&buffer, 4);
     pack_str(&buffer, "list");
     pack_array(&buffer, 6);
@@ -243,12 +233,11 @@ static void test_answers_become_json_with_bytes_in_base64(void **state)
     json_decref(json);
 }
 
-static void test_lines_end_at_newlines_and_at_the_end(void **state)
+static void test_lines_end_at_newlines_and_at_the_end(void **)
 {
     CLEANUP(lines_fini) struct lines lines = {.file = tmpfile()};
     struct bytes line;
 
-    (void)state;
     assert_non_null(lines.file);
     for (unsigned i = 0; i < 70000; i++)
         assert_int_not_equal(fputc('x', lines.file), EOF);
@@ -266,13 +255,12 @@ static void test_lines_end_at_newlines_and_at_the_end(void **state)
     (void)fclose(lines.file);
 }
 
-static void test_errors_are_counted_by_code(void **state)
+static void test_errors_are_counted_by_code(void **)
 {
     struct shoal_reply reply = {.failed = true};
     static struct request_stats stats, other;
     char text[64];
 
-    (void)state;
     assert_string_equal(request_stats_errors(&stats, text, sizeof(text)), "none");
     (void)snprintf(reply.code, sizeof(reply.code), "timeout");
     request_stats_add(&stats, &reply);

@@ -26,11 +26,10 @@ static void ask_each(struct positions *set, const bool *added, unsigned step)
     }
 }
 
-static void test_positions_are_found_in_memory_and_in_every_run(void **state)
+static void test_positions_are_found_in_memory_and_in_every_run(void **)
 {
     static const size_t run_sizes[] = {RANGE, 1500, 1024, 7};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(run_sizes); i++) {
         CLEANUP(positions_fini) struct positions set = {.run_size = run_sizes[i]};
         struct prng prng = {i};
@@ -49,12 +48,11 @@ static void test_positions_are_found_in_memory_and_in_every_run(void **state)
     }
 }
 
-static void test_no_position_is_lacking_after_an_error(void **state)
+static void test_no_position_is_lacking_after_an_error(void **)
 {
     CLEANUP(positions_fini) struct positions unsorted = {.run_size = 8};
     CLEANUP(positions_fini) struct positions unwritten = {.run_size = 1};
 
-    (void)state;
     positions_add(&unsorted, 1);
     positions_rewind(&unsorted);
     assert_true(positions_lack(&unsorted, 2));
@@ -69,7 +67,7 @@ static void test_no_position_is_lacking_after_an_error(void **state)
     assert_int_equal(unwritten.error, ENOTDIR);
 }
 
-static void test_times_are_read_as_people_write_them(void **state)
+static void test_times_are_read_as_people_write_them(void **)
 {
     const uint64_t noon_ms = UINT64_C(1772366400000); /* of 1 March 2026, in UTC */
     static const struct {
@@ -91,7 +89,6 @@ static void test_times_are_read_as_people_write_them(void **state)
         "-2h", "2y", "17723664000", "2026-03-01T12:00Zx", "2026-03-01T25:00"};
     uint64_t unix_ms;
 
-    (void)state;
     assert_int_equal(setenv("TZ", "EET-2", 1), 0);
     for (unsigned i = 0; i < ARRAY_SIZE(good); i++) {
         assert_true(moment_parse(good[i].text, noon_ms, &unix_ms));

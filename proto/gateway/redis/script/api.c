@@ -187,9 +187,8 @@ static int api_setresp(lua_State *lua)
 
 /* redis.log does nothing, because a script may run several times, and clients must not be able to
  * fill the gateway's log. */
-static int api_log(lua_State *lua)
+static int api_log(lua_State *)
 {
-    (void)lua;
     return 0;
 }
 

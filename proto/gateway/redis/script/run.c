@@ -211,9 +211,8 @@ bool script_must_wait(const struct redis_session *session)
            script_round_is_full(session);
 }
 
-static void end_pause(struct gateway_call *call, struct shoal_reply *reply)
+static void end_pause(struct gateway_call *call, struct shoal_reply *)
 {
-    (void)reply;
     call->connection = NULL;
 }
 

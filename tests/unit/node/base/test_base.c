@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-static void test_timers_fire_in_order_whatever_was_moved_or_cancelled(void **state)
+static void test_timers_fire_in_order_whatever_was_moved_or_cancelled(void **)
 {
     struct timers timers = {0};
     struct timer timer[500] = {0};
@@ -24,7 +24,6 @@ static void test_timers_fire_in_order_whatever_was_moved_or_cancelled(void **sta
     unsigned fired = 0, cancelled = 0;
     struct timer *due;
 
-    (void)state;
     for (unsigned round = 0; round < 3; round++) {
         for (unsigned i = 0; i < 500; i++) {
             at_ms[i] = prng_below(&prng, 1000);
@@ -45,14 +44,13 @@ static void test_timers_fire_in_order_whatever_was_moved_or_cancelled(void **sta
     timers_fini(&timers);
 }
 
-static void test_map_agrees_with_an_array(void **state)
+static void test_map_agrees_with_an_array(void **)
 {
     static char present[4096];
     struct map map = {0};
     struct prng prng = {.state = 3};
     unsigned count = 0, visited = 0;
 
-    (void)state;
     for (unsigned step = 0; step < 100000; step++) {
         uint64_t key = 1 + prng_below(&prng, 4095);
 
@@ -75,13 +73,12 @@ static void test_map_agrees_with_an_array(void **state)
     map_fini(&map);
 }
 
-static void test_p95_settles_where_one_sample_in_twenty_is_above(void **state)
+static void test_p95_settles_where_one_sample_in_twenty_is_above(void **)
 {
     struct latency latency = {0};
     struct prng prng = {.state = 1};
     unsigned above = 0;
 
-    (void)state;
     for (unsigned i = 0; i < 20000; i++)
         latency_add(&latency, prng_below(&prng, 1000));
     for (unsigned i = 0; i < 20000; i++) {
@@ -94,12 +91,11 @@ static void test_p95_settles_where_one_sample_in_twenty_is_above(void **state)
     assert_in_range(latency.mean_us, 200, 800);
 }
 
-static void test_a_countdown_follows_the_recent_rate(void **state)
+static void test_a_countdown_follows_the_recent_rate(void **)
 {
     struct countdown countdown = {0};
     uint64_t left = 1000, now_ms = 5000;
 
-    (void)state;
     assert_int_equal(countdown_ms(&countdown, left, now_ms), 0);
     assert_in_range(countdown_ms(&countdown, left -= 100, now_ms += 1000), 9000, 9001);
     for (unsigned i = 0; i < 40; i++)

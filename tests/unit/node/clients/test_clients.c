@@ -11,9 +11,8 @@ static struct env env;
 static struct clients clients;
 static struct client *client;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     env_fixture_init(&env, &effects);
     clients_init(&clients, &env);
     clients_opened(&clients, &(struct event){.kind = EVENT_CLIENT_OPEN, .from = CLIENT});
@@ -21,17 +20,15 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     clients_fini(&clients);
     env_fixture_fini(&env);
     return 0;
 }
 
-static void test_a_client_is_paused_while_it_is_at_its_limit(void **state)
+static void test_a_client_is_paused_while_it_is_at_its_limit(void **)
 {
-    (void)state;
     client_charge(&clients, client, env.config.client_bytes_max - 1);
     assert_int_equal(take_effects(&env, EFFECT_CLIENT_PAUSE), 0);
     client_charge(&clients, client, 1);
@@ -43,9 +40,8 @@ static void test_a_client_is_paused_while_it_is_at_its_limit(void **state)
     assert_int_equal(take_effects(&env, EFFECT_CLIENT_RESUME), 1);
 }
 
-static void test_a_half_closed_connection_ends_with_its_last_answer(void **state)
+static void test_a_half_closed_connection_ends_with_its_last_answer(void **)
 {
-    (void)state;
     client_owe_answer(client);
     client_owe_answer(client);
     clients_half_closed(&clients, &(struct event){.kind = EVENT_CLIENT_FINISHED, .from = CLIENT});
@@ -55,9 +51,8 @@ static void test_a_half_closed_connection_ends_with_its_last_answer(void **state
     assert_int_equal(take_effects(&env, EFFECT_CLIENT_CLOSE), 1);
 }
 
-static void test_the_expected_size_rises_at_once_and_falls_by_halves(void **state)
+static void test_the_expected_size_rises_at_once_and_falls_by_halves(void **)
 {
-    (void)state;
     client_measure(client, false, 8 * MIB, true);
     assert_int_equal(client->expected[false], 8 * MIB);
     client_measure(client, false, 100, true);
@@ -88,11 +83,10 @@ static bool allows(enum rpc_method method, const char *bucket)
     return allowed;
 }
 
-static void test_a_token_allows_its_role_and_buckets_until_it_is_revoked(void **state)
+static void test_a_token_allows_its_role_and_buckets_until_it_is_revoked(void **)
 {
     const struct rpc_request hello = {.method = RPC_HELLO, .options.token = bytes_of_string("old")};
 
-    (void)state;
     assert_true(tokens_load(&clients, token_file("old")));
     assert_false(allows(RPC_GET, "shops"));
     assert_true(clients_allow(&clients, client, &hello));

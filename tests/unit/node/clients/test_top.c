@@ -36,13 +36,12 @@ static json_int_t cell(const json_t *result, const char *ranking, size_t row, co
         json_object_get(json_array_get(json_object_get(result, ranking), row), name));
 }
 
-static void test_few_samples_find_a_periodic_key_and_a_rare_slow_client(void **state)
+static void test_few_samples_find_a_periodic_key_and_a_rare_slow_client(void **)
 {
     CLEANUP(top_fini) struct top top = {0};
     json_auto_t *result = NULL;
     unsigned samples = 0;
 
-    (void)state;
     for (uint32_t i = 0; i < 1000000; i++) {
         samples += answer(&top, i / 100, i % 4 == 0 ? 0 : i, 1, 100);
         if (i % 400000 == 7777)
@@ -58,13 +57,12 @@ static void test_few_samples_find_a_periodic_key_and_a_rare_slow_client(void **s
     assert_int_equal(cell(result, "clients", 1, "mean_us"), 100);
 }
 
-static void test_a_light_load_is_exact_and_a_past_burst_is_forgotten(void **state)
+static void test_a_light_load_is_exact_and_a_past_burst_is_forgotten(void **)
 {
     CLEANUP(top_fini) struct top top = {0};
     json_auto_t *result = NULL, *later = NULL;
     uint64_t now_ms = 20000;
 
-    (void)state;
     for (unsigned i = 0; i < 50000; i++)
         answer(&top, 8000, 99, 1, 100);
     for (uint32_t key = 1; key <= 30; key++)

@@ -15,23 +15,18 @@ static struct agreement agreement;
 static struct announcements announcements;
 static uint64_t addressee; /* of the last message */
 
-static void on_send(void *context, uint64_t peer, struct bytes message)
+static void on_send(void *, uint64_t peer, struct bytes)
 {
-    (void)context;
-    (void)message;
     addressee = peer;
 }
 
-static const char *name_of(void *context, uint64_t peer)
+static const char *name_of(void *, uint64_t)
 {
-    (void)context;
-    (void)peer;
     return NULL;
 }
 
-static uint32_t far_ms(void *context, uint64_t peer)
+static uint32_t far_ms(void *, uint64_t peer)
 {
-    (void)context;
     return peer == NEAR ? 0 : FAR_MS;
 }
 
@@ -52,9 +47,8 @@ static void end(void)
     agreement_fini(&agreement);
 }
 
-static void test_a_far_peer_has_a_round_trip_more_to_acknowledge(void **state)
+static void test_a_far_peer_has_a_round_trip_more_to_acknowledge(void **)
 {
-    (void)state;
     for (uint64_t peer = NEAR; peer <= FAR; peer++) {
         begin(1);
         announcements_meet(&announcements, peer, true);
@@ -64,12 +58,11 @@ static void test_a_far_peer_has_a_round_trip_more_to_acknowledge(void **state)
     }
 }
 
-static void test_an_epoch_is_fetched_from_a_near_peer_while_that_answers(void **state)
+static void test_an_epoch_is_fetched_from_a_near_peer_while_that_answers(void **)
 {
     const struct announcement said = {
         .cluster = 1, .number = 2, .digest = 3, .flags = ANNOUNCES_YOU};
 
-    (void)state;
     for (uint64_t seed = 1; seed <= 8; seed++) {
         uint64_t wake_ms;
 
@@ -85,9 +78,8 @@ static void test_an_epoch_is_fetched_from_a_near_peer_while_that_answers(void **
     }
 }
 
-static void queue_message(void *context, uint64_t peer, struct bytes message)
+static void queue_message(void *context, uint64_t, struct bytes message)
 {
-    (void)peer;
     buffer_append_u32(context, (uint32_t)message.size);
     buffer_append(context, message.data, message.size);
 }
@@ -110,13 +102,12 @@ static unsigned take_step(struct announcements *own_end, uint64_t peer, unsigned
 }
 
 /* Two peers have news in each step, and a message takes a step. */
-static void test_news_faster_than_a_round_trip_causes_no_storm(void **state)
+static void test_news_faster_than_a_round_trip_causes_no_storm(void **)
 {
     struct agreement agreements[2] = {{.self = SELF}, {.self = FAR}};
     struct announcements ends[2];
     struct buffer sent[2] = {0};
 
-    (void)state;
     for (unsigned i = 0; i < 2; i++) {
         ends[i] = (struct announcements){.agreement = &agreements[i],
                                          .prng = {i + 1},

@@ -48,9 +48,8 @@ static bool fits(const char *row, const struct store_facts *facts)
     return true;
 }
 
-static void test_every_combination_has_its_fate(void **state)
+static void test_every_combination_has_its_fate(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < COMBINATIONS; i++) {
         const struct store_facts facts = combination(i);
         unsigned row = 0;
@@ -61,9 +60,8 @@ static void test_every_combination_has_its_fate(void **state)
     }
 }
 
-static void test_replicated_records_are_served_only_if_they_are_known_to_be_recent(void **state)
+static void test_replicated_records_are_served_only_if_they_are_known_to_be_recent(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < COMBINATIONS; i++) {
         const struct store_facts facts = combination(i);
         const enum store_fate fate = store_decide_fate(&facts);

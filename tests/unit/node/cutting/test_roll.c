@@ -67,9 +67,8 @@ static enum cut_state state_after(unsigned regions, const unsigned *loops, const
     return poll_once((struct roll){.layout = &layout, .changed = CHANGED}, loops, replies, &cursor);
 }
 
-static void test_it_takes_a_majority_of_the_owners(void **state)
+static void test_it_takes_a_majority_of_the_owners(void **)
 {
-    (void)state;
     assert_int_equal(state_after(1, one_each, "ffm-"), CUT_COMPLETE);
     assert_int_equal(state_after(1, one_each, "fm-f"), CUT_KEPT);
     assert_int_equal(state_after(1, one_each, "f-vf"), CUT_UNREACHED);
@@ -77,29 +76,26 @@ static void test_it_takes_a_majority_of_the_owners(void **state)
     assert_int_equal(state_after(1, one_each, "fvvf"), CUT_LOST);
 }
 
-static void test_each_partition_counts_its_own_loop(void **state)
+static void test_each_partition_counts_its_own_loop(void **)
 {
     static const unsigned loops[] = {2, 2, 1, 1};
 
-    (void)state;
     assert_int_equal(state_after(1, loops, "fmmff-"), CUT_COMPLETE);
     assert_int_equal(state_after(1, loops, "fmfmf-"), CUT_KEPT);
 }
 
-static void test_it_takes_most_regions(void **state)
+static void test_it_takes_most_regions(void **)
 {
-    (void)state;
     assert_int_equal(state_after(3, one_each, "f-f-"), CUT_COMPLETE);
     assert_int_equal(state_after(3, one_each, "f---"), CUT_UNREACHED);
 }
 
-static void test_a_cursor_ends_with_its_owners(void **state)
+static void test_a_cursor_ends_with_its_owners(void **)
 {
     const struct layout layout = layout_of(1);
     struct roll roll = {.layout = &layout, .changed = CHANGED};
     CLEANUP(buffer_fini) struct buffer cursor = {0};
 
-    (void)state;
     assert_int_equal(poll_once(roll, one_each, "ffff", &cursor), CUT_COMPLETE);
     assert_int_equal(poll_once(roll, one_each, "----", &cursor), CUT_UNREACHED);
     roll.changed++;
@@ -127,9 +123,8 @@ static unsigned largest_without_quorum(const struct layout *layout)
     return largest;
 }
 
-static void test_enough_owners_always_include_a_quorum_and_fewer_may_not(void **state)
+static void test_enough_owners_always_include_a_quorum_and_fewer_may_not(void **)
 {
-    (void)state;
     for (unsigned sizes = 1; sizes < 1U << 8; sizes++) {
         struct layout layout = {.region_count = 4};
 

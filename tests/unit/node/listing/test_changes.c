@@ -86,11 +86,10 @@ static struct changes_copy next_copy(struct fixture *f, uint64_t position, unsig
     return copy;
 }
 
-static void test_a_range_differs_if_any_owner_says_so(void **state)
+static void test_a_range_differs_if_any_owner_says_so(void **)
 {
     CLEANUP(fixture_fini) struct fixture f = {0};
 
-    (void)state;
     begin_answer(&f.answers[0], 0, 7);
     buffer_append(&f.answers[0], "\1\0\0\0", 4);
     begin_answer(&f.answers[1], 0, 3);
@@ -100,12 +99,11 @@ static void test_a_range_differs_if_any_owner_says_so(void **state)
     assert_int_equal(bytes_load32(f.merged.data + 8), 7);
 }
 
-static void test_copies_are_joined_up_to_the_end_of_the_shorter_answer(void **state)
+static void test_copies_are_joined_up_to_the_end_of_the_shorter_answer(void **)
 {
     CLEANUP(fixture_fini) struct fixture f = {0};
     CLEANUP(object_fini) struct object object = {0};
 
-    (void)state;
     begin_answer(&f.answers[0], 50, 0);
     add_object(&f.answers[0], 20, 1);
     begin_answer(&f.answers[1], 99, 0);
@@ -120,12 +118,11 @@ static void test_copies_are_joined_up_to_the_end_of_the_shorter_answer(void **st
     assert_int_equal(f.copies.rest.size, 0);
 }
 
-static void test_a_register_is_settled_only_if_all_owners_have_its_state(void **state)
+static void test_a_register_is_settled_only_if_all_owners_have_its_state(void **)
 {
     CLEANUP(fixture_fini) struct fixture f = {0};
     struct register_record record;
 
-    (void)state;
     begin_answer(&f.answers[0], 99, 0);
     begin_answer(&f.answers[1], 99, 0);
     add_register(&f.answers[0], 1, 5, 1);
@@ -140,11 +137,10 @@ static void test_a_register_is_settled_only_if_all_owners_have_its_state(void **
     (void)next_copy(&f, 3, CHANGES_UNSETTLED);
 }
 
-static void test_one_whole_copy_beside_a_damaged_one_only_gives_its_name(void **state)
+static void test_one_whole_copy_beside_a_damaged_one_only_gives_its_name(void **)
 {
     CLEANUP(fixture_fini) struct fixture f = {0};
 
-    (void)state;
     begin_answer(&f.answers[0], 99, 0);
     changes_copy_append(&f.answers[0],
                         &(struct changes_copy){.position = 5, .flags = CHANGES_DAMAGED});

@@ -242,9 +242,8 @@ static void test_a_late_copy_takes_no_key_back(void **state)
     assert_string_equal(catch_up(f, 0), "a1b1c1k2");
 }
 
-static bool drop_applies(void *context, unsigned from, unsigned to, const struct message *message)
+static bool drop_applies(void *, unsigned, unsigned, const struct message *message)
 {
-    (void)context, (void)from, (void)to;
     return message->kind != MESSAGE_APPLY;
 }
 

@@ -95,13 +95,12 @@ static void put(struct fixture *f, char letter, int n)
     put_for(f, letter, n, 0);
 }
 
-static bool lose_steps(void *context, unsigned from, unsigned to, const struct message *message)
+static bool lose_steps(void *, unsigned from, unsigned, const struct message *message)
 {
     struct rpc_request request;
     struct rpc_refusal why;
     struct step step;
 
-    (void)context, (void)to;
     if (message->kind == MESSAGE_JOIN)
         return !loses_rounds_of_home || !memchr(message->key.data, 'z', message->key.size);
     if (message->kind != MESSAGE_FORWARD ||

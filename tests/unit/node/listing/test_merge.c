@@ -85,11 +85,10 @@ static void assert_result(const struct merge *merge, uint64_t last, const char *
     assert_string_equal(text, expected);
 }
 
-static void test_copies_are_joined_up_to_the_shortest_slice(void **state)
+static void test_copies_are_joined_up_to_the_shortest_slice(void **)
 {
     CLEANUP(merge_fini) struct merge merge = {0};
 
-    (void)state;
     answer(&merge, 9, (struct copy[]){{3, "c", 1, 1}, {1, "a", 1, TOMBSTONE}, {2, "b", 1, 1}, {0}});
     answer(
         &merge, 20,
@@ -98,34 +97,31 @@ static void test_copies_are_joined_up_to_the_shortest_slice(void **state)
     assert_result(&merge, 9, "a~0 b=1 c~2 d~1 ");
 }
 
-static void test_a_full_slice_ends_between_two_positions(void **state)
+static void test_a_full_slice_ends_between_two_positions(void **)
 {
     CLEANUP(merge_fini) struct merge merge = {0};
 
-    (void)state;
     answer(&merge, UINT64_MAX, (struct copy[]){{0x123, "a", 1, SLICE_BYTES}, {0}});
     answer(&merge, UINT64_MAX, (struct copy[]){{0x123, "b", 1, 1}, {0x1a7, "c", 1, 1}, {0}});
     assert_result(&merge, 0x17f, "a~1 b~1 ");
 }
 
-static void test_a_key_that_fits_no_frame_is_named(void **state)
+static void test_a_key_that_fits_no_frame_is_named(void **)
 {
     CLEANUP(merge_fini) struct merge merge = {0};
     CLEANUP(buffer_fini) struct buffer slice = {0};
     struct slice_record oversized;
 
-    (void)state;
     for (unsigned writer = 1; writer <= 2; writer++)
         answer(&merge, 9, (struct copy[]){{1, "a", writer, SLICE_SIZE_MAX / 2}, {0}});
     assert_false(merge_result(&merge, &slice, &oversized));
     assert_true(bytes_equal(oversized.key, bytes_of_string("a")));
 }
 
-static void test_a_truncated_slice_is_a_refusal(void **state)
+static void test_a_truncated_slice_is_a_refusal(void **)
 {
     CLEANUP(buffer_fini) struct buffer slice = {0};
 
-    (void)state;
     buffer_append_u64(&slice, 9);
     append(&slice, (struct copy){1, "a", 1, 1});
     for (size_t size = 0; size <= slice.size; size++) {

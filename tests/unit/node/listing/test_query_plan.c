@@ -16,9 +16,8 @@ static struct indexes indexes = {.count = ARRAY_SIZE(declared), .at = declaratio
 static struct rpc_refusal refusal;
 static struct buffer needed;
 
-static int declare(void **state)
+static int declare(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(declared); i++) {
         CLEANUP(buffer_fini) struct buffer fields = {0};
 
@@ -72,9 +71,8 @@ static void assert_refused(const char *text, const char *words)
     assert_null(strstr(refusal.message, "secret"));
 }
 
-static void test_the_smallest_and_then_the_oldest_index_that_fits_is_chosen(void **state)
+static void test_the_smallest_and_then_the_oldest_index_that_fits_is_chosen(void **)
 {
-    (void)state;
     assert_string_equal(CHOICE("{'where':{'s':1}}"), "s n");
     assert_string_equal(CHOICE("{'where':{'s':1},'order_by':'x'}"), "s x");
     assert_string_equal(CHOICE("{'where':{'n':1,'s':''},'order_by':'x'}"), "s n x");
@@ -84,9 +82,8 @@ static void test_the_smallest_and_then_the_oldest_index_that_fits_is_chosen(void
     assert_string_equal(CHOICE("{'where':{'t[]':1,'x':2,'s':3}}"), "s x t[]");
 }
 
-static void test_a_refusal_gives_the_declaration(void **state)
+static void test_a_refusal_gives_the_declaration(void **)
 {
-    (void)state;
     assert_refused("{'where':{'x':'secret'}}", "declare_index('b', 'x'); but write []");
     assert_int_equal(refusal.reason, REASON_NO_INDEX);
     assert_refused("{'order_by':'x','where':{'t':1}}", "declare_index('b', 't[]', 'x')");
@@ -104,9 +101,8 @@ static void assert_needs(const char *text, const char *packed)
     assert_true(bytes_equal(buffer_bytes(&needed), bytes_of_string(packed)));
 }
 
-static void test_the_fields_come_as_a_detail_if_a_declaration_would_help(void **state)
+static void test_the_fields_come_as_a_detail_if_a_declaration_would_help(void **)
 {
-    (void)state;
     assert_needs("{'order_by':'x','where':{'t':1}}", "\222\243t[]\241x");
     assert_needs("{'where':{'n[]':1}}", "\221\243n[]");
     assert_needs("{'where':{'a\\\\.b':1}}", "\221\244a\\.b");
@@ -115,9 +111,8 @@ static void test_the_fields_come_as_a_detail_if_a_declaration_would_help(void **
     assert_needs("{'where':", "");
 }
 
-static void test_a_refusal_names_the_indexes_before_it_advises_one(void **state)
+static void test_a_refusal_names_the_indexes_before_it_advises_one(void **)
 {
-    (void)state;
     assert_refused("{'where':{'x':1}}",
                    "has (s, n, x), (s, n), (s, x), (t[], n), (n), (s, x, t[]); "
                    "if no name is misspelt, it needs declare_index(");
@@ -127,12 +122,11 @@ static void test_a_refusal_names_the_indexes_before_it_advises_one(void **state)
 }
 
 /* Up to this length, the declaration and the advice on arrays fit into a message. */
-static void test_the_list_of_indexes_leaves_room_for_the_declaration(void **state)
+static void test_the_list_of_indexes_leaves_room_for_the_declaration(void **)
 {
     enum { NAME_MAX_SIZE = 55 };
     char text[256], a[NAME_MAX_SIZE + 1] = {0}, b[NAME_MAX_SIZE + 1] = {0};
 
-    (void)state;
     for (unsigned size = 0; size < NAME_MAX_SIZE; size++) {
         a[size] = 'a';
         b[size] = 'b';
@@ -143,21 +137,19 @@ static void test_the_list_of_indexes_leaves_room_for_the_declaration(void **stat
     }
 }
 
-static void test_an_index_with_an_array_fits_only_if_where_names_that(void **state)
+static void test_an_index_with_an_array_fits_only_if_where_names_that(void **)
 {
-    (void)state;
     indexes = (struct indexes){.count = 1, .at = &declarations[ARRAY_SIZE(declared) - 1]};
     assert_refused("{'where':{'s':1}}", "declare_index('b', 's')");
     indexes = (struct indexes){.count = ARRAY_SIZE(declared), .at = declarations};
 }
 
-static void test_no_value_widens_a_query(void **state)
+static void test_no_value_widens_a_query(void **)
 {
     static const char *const values[] = {
         "{}", "{'above':'secret'}", "[]", "['secret']", "null", "NaN", "secret"};
     char text[256];
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(values); i++) {
         (void)sprintf(text, "{'where':{'s':%s}}", values[i]);
         assert_refused(text, "must equal a string");
@@ -170,7 +162,7 @@ static void test_no_value_widens_a_query(void **state)
     assert_refused("{'where':{'n':18446744073709551616}}", "64 bits");
 }
 
-static void test_malformed_queries_are_refused(void **state)
+static void test_malformed_queries_are_refused(void **)
 {
     static const char *const cases[][2] = {
         {"{}", "needs `where` or `order_by`"},
@@ -192,7 +184,6 @@ static void test_malformed_queries_are_refused(void **state)
          "secret0000000000000000000000000000000000000000000000000000000000'}",
          "63 bytes"}};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++)
         assert_refused(cases[i][0], cases[i][1]);
 }
@@ -224,9 +215,8 @@ static const char *in_range(const char *bounds)
     return found;
 }
 
-static void test_a_range_stays_within_the_type_of_its_bounds(void **state)
+static void test_a_range_stays_within_the_type_of_its_bounds(void **)
 {
-    (void)state;
     assert_string_equal(in_range(""), "null true -1 0 0.5 1 '' 'a' 'aa' 'ab' 'b' {}");
     assert_string_equal(in_range(",'at_least':0"), "0 0.5 1");
     assert_string_equal(in_range(",'above':0"), "0.5 1");
@@ -239,14 +229,13 @@ static void test_a_range_stays_within_the_type_of_its_bounds(void **state)
     assert_string_equal(in_range(",'above':1,'below':0"), "");
 }
 
-static void test_a_cursor_is_tied_to_its_query(void **state)
+static void test_a_cursor_is_tied_to_its_query(void **)
 {
     static const char *const question = "{'where':{'s':1},'order_by':'x'}";
     struct query *query = plan(question, (struct rpc_options){0});
     CLEANUP(buffer_fini) struct buffer cursor = {0};
     struct rpc_options options = {0};
 
-    (void)state;
     query_cursor_encode(&query->scope, bytes_of_string("entry"), &cursor);
     query_free(query);
     options.cursor = buffer_bytes(&cursor);

@@ -20,9 +20,8 @@ static bool is_fine(const char *text)
     return exposition_check(bytes_of_string(text), &found, fault);
 }
 
-static void test_the_check_takes_what_the_format_allows(void **state)
+static void test_the_check_takes_what_the_format_allows(void **)
 {
-    (void)state;
     assert_true(is_fine(""));
     assert_true(is_fine(HEAD));
     assert_true(is_fine(HEAD "shoal_a_total 1\n"));
@@ -33,7 +32,7 @@ static void test_the_check_takes_what_the_format_allows(void **state)
 }
 
 /* A check that finds nothing would be worth nothing. */
-static void test_the_check_refuses_what_is_wrong(void **state)
+static void test_the_check_refuses_what_is_wrong(void **)
 {
     static const char *const wrong[] = {
         "shoal_a_total 1\n",
@@ -79,7 +78,6 @@ static void test_the_check_refuses_what_is_wrong(void **state)
         BUCKETS "shoal_h_bucket{x=\"1\",le=\"+Inf\"} 1\nshoal_h_sum 1\nshoal_h_count 1\n",
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
         if (is_fine(wrong[i]))
             fail_msg("this was taken:\n%s", wrong[i]);
@@ -92,12 +90,11 @@ static void assert_text(const struct buffer *text, const char *expected)
     assert_memory_equal(text->data, expected, text->size);
 }
 
-static void test_labels_are_escaped(void **state)
+static void test_labels_are_escaped(void **)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
     const struct exposition_label labels[] = {{"x", "a\"b\\c\nd"}, {"y", ""}};
 
-    (void)state;
     exposition_family(&text, "shoal_a_total", EXPOSITION_COUNTER, "Help.");
     exposition_sample(&text, "shoal_a_total", labels, 2, UINT64_MAX, EXPOSITION_NUMBER);
     assert_text(&text, HEAD "shoal_a_total{x=\"a\\\"b\\\\c\\nd\",y=\"\"} 18446744073709551615\n");
@@ -105,7 +102,7 @@ static void test_labels_are_escaped(void **state)
     assert_true(is_fine((const char *)text.data));
 }
 
-static void test_microseconds_are_shown_as_seconds_exactly(void **state)
+static void test_microseconds_are_shown_as_seconds_exactly(void **)
 {
     static const struct {
         uint64_t us;
@@ -115,7 +112,6 @@ static void test_microseconds_are_shown_as_seconds_exactly(void **state)
         {250000, "a 0.25\n"}, {1000000, "a 1\n"},        {1500000, "a 1.5\n"},
         {30000000, "a 30\n"}, {1000001, "a 1.000001\n"}, {123456789012345, "a 123456789.012345\n"}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(times); i++) {
         CLEANUP(buffer_fini) struct buffer text = {0};
 
@@ -124,11 +120,10 @@ static void test_microseconds_are_shown_as_seconds_exactly(void **state)
     }
 }
 
-static void test_a_value_is_counted_in_the_bucket_of_its_upper_bound(void **state)
+static void test_a_value_is_counted_in_the_bucket_of_its_upper_bound(void **)
 {
     const struct histogram_scale *scales[] = {&histogram_time, &histogram_bytes, &histogram_count};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(scales); i++) {
         const struct histogram_scale *scale = scales[i];
 
@@ -146,7 +141,7 @@ static void test_a_value_is_counted_in_the_bucket_of_its_upper_bound(void **stat
     }
 }
 
-static void test_histograms_are_cumulative_and_end_in_all(void **state)
+static void test_histograms_are_cumulative_and_end_in_all(void **)
 {
     static const struct histogram_scale scale = {
         .count = 2, .microseconds = true, .bounds = {1000, 2500000}};
@@ -154,7 +149,6 @@ static void test_histograms_are_cumulative_and_end_in_all(void **state)
     CLEANUP(buffer_fini) struct buffer text = {0};
     struct histogram histogram = {{0}, 0};
 
-    (void)state;
     histogram_add(&histogram, &scale, 3);
     histogram_add(&histogram, &scale, 1000);
     histogram_add(&histogram, &scale, 1001);

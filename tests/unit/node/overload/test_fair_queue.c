@@ -50,18 +50,16 @@ static const char *order_at(uint64_t now_ms)
     return order;
 }
 
-static void test_connections_take_turns(void **state)
+static void test_connections_take_turns(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < 3; i++)
         (void)add((char)('a' + i), 1, i);
     (void)add('X', 2, 7);
     assert_string_equal(order_at(0), "aXbc");
 }
 
-static void test_a_token_gains_nothing_by_more_connections(void **state)
+static void test_a_token_gains_nothing_by_more_connections(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < 3; i++)
         (void)add((char)('a' + i), 1 + i, i);
     (void)add('X', 10, 7);
@@ -69,9 +67,8 @@ static void test_a_token_gains_nothing_by_more_connections(void **state)
     assert_string_equal(order_at(0), "aXbYc");
 }
 
-static void test_the_newest_go_first_only_after_a_refusal_and_while_the_oldest_is_old(void **state)
+static void test_the_newest_go_first_only_after_a_refusal_and_while_the_oldest_is_old(void **)
 {
-    (void)state;
     for (unsigned refused = 0; refused < 2; refused++) {
         for (uint64_t now_ms = 0; now_ms <= OLD_MS; now_ms += OLD_MS) {
             for (unsigned i = 0; i < 3; i++)
@@ -83,9 +80,8 @@ static void test_the_newest_go_first_only_after_a_refusal_and_while_the_oldest_i
     }
 }
 
-static void test_one_key_keeps_its_order_and_lets_others_pass(void **state)
+static void test_one_key_keeps_its_order_and_lets_others_pass(void **)
 {
-    (void)state;
     for (unsigned refused = 0; refused < 2; refused++) {
         for (unsigned i = 0; i < 3; i++)
             (void)add((char)('a' + i), 1, 1);
@@ -96,9 +92,8 @@ static void test_one_key_keeps_its_order_and_lets_others_pass(void **state)
     }
 }
 
-static void test_a_heavy_request_costs_its_connection_turns(void **state)
+static void test_a_heavy_request_costs_its_connection_turns(void **)
 {
-    (void)state;
     add('A', 1, 10)->weight = 3;
     (void)add('B', 1, 11);
     for (unsigned i = 0; i < 4; i++)
@@ -106,9 +101,8 @@ static void test_a_heavy_request_costs_its_connection_turns(void **state)
     assert_string_equal(order_at(0), "AxxxBx");
 }
 
-static void test_a_hot_key_gets_one_share_however_many_ask_for_it(void **state)
+static void test_a_hot_key_gets_one_share_however_many_ask_for_it(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < 8; i++)
         (void)add('H', 1 + i, 100);
     for (unsigned i = 0; i < 4; i++)
@@ -121,11 +115,10 @@ static bool is_wanted(void *names, struct fair_place *place)
     return strchr(names, CONTAINER_OF(place, struct waiter, place)->name) != NULL;
 }
 
-static void test_light_turns_go_by_token_and_cost_nobody_a_place(void **state)
+static void test_light_turns_go_by_token_and_cost_nobody_a_place(void **)
 {
     char all[] = "aLMN";
 
-    (void)state;
     (void)add('a', 1, 1);
     (void)add('L', 2, 2);
     (void)add('M', 3, 3);
@@ -138,11 +131,10 @@ static void test_light_turns_go_by_token_and_cost_nobody_a_place(void **state)
     assert_string_equal(order_at(0), "aNLM");
 }
 
-static void test_a_connection_that_cannot_use_a_turn_keeps_its_order(void **state)
+static void test_a_connection_that_cannot_use_a_turn_keeps_its_order(void **)
 {
     char all[] = "aL", none[] = "";
 
-    (void)state;
     (void)add('a', 1, 1);
     (void)add('L', 1, 2);
     assert_null(fair_queue_next_light(&queue, 0, is_wanted, all));

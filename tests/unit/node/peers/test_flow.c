@@ -64,9 +64,8 @@ static uint64_t run_for(struct link *link, unsigned seconds)
     return bytes_per_s * 100 / link->bytes_per_s;
 }
 
-static void test_any_number_of_flows_fills_any_link_with_a_short_queue(void **state)
+static void test_any_number_of_flows_fills_any_link_with_a_short_queue(void **)
 {
-    (void)state;
     for (uint64_t bytes_per_s = 250000; bytes_per_s <= 250000000; bytes_per_s *= 10) {
         for (unsigned count = 1; count <= FLOWS; count += FLOWS - 1) {
             struct link link = {.bytes_per_s = bytes_per_s, .count = count};
@@ -77,31 +76,28 @@ static void test_any_number_of_flows_fills_any_link_with_a_short_queue(void **st
     }
 }
 
-static void test_a_lower_target_takes_only_the_spare_rate(void **state)
+static void test_a_lower_target_takes_only_the_spare_rate(void **)
 {
     struct link link = {.bytes_per_s = 1250000, .offered_per_s = 1, .count = 4};
 
-    (void)state;
     assert_in_range(run_for(&link, 5), 95, 101);
     link.offered_per_s = 1000000;
     assert_in_range(run_for(&link, 10), 95, 101);
     assert_in_range(link.flows[0].bytes_per_s, 950000, 1050000);
 }
 
-static void test_the_rate_bounds_a_queue_that_probes_do_not_show(void **state)
+static void test_the_rate_bounds_a_queue_that_probes_do_not_show(void **)
 {
     struct link link = {.bytes_per_s = 1250000, .hides_queue = true, .count = 3};
 
-    (void)state;
     assert_in_range(run_for(&link, 30), 95, 101);
     assert_in_range(link.queue_ms, 0, 650); /* three round trips, and 200 ms for the answer */
 }
 
-static void test_a_message_beyond_the_window_is_followed_by_a_pause(void **state)
+static void test_a_message_beyond_the_window_is_followed_by_a_pause(void **)
 {
     const struct flow flow = flow_new(FIRST);
 
-    (void)state;
     assert_int_equal(flow_pause_ms(&flow, FIRST, ROUND_TRIP_MS), 0);
     assert_int_equal(flow_pause_ms(&flow, UINT64_C(3) * FIRST, ROUND_TRIP_MS), 2 * ROUND_TRIP_MS);
 }

@@ -65,11 +65,7 @@ static inline bool says(struct fixture *f, uint32_t request, const char *words)
     return memmem(answer->data, answer->size, words, strlen(words)) != NULL;
 }
 
-static inline bool swallow_relayed_writes(void *context, unsigned from, unsigned to,
-                                          const struct message *message)
+static inline bool swallow_relayed_writes(void *, unsigned, unsigned, const struct message *message)
 {
-    (void)context;
-    (void)from;
-    (void)to;
     return message->kind != MESSAGE_RELAY || message->object.size == 0;
 }

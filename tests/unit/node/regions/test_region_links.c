@@ -230,12 +230,10 @@ static void test_a_partner_without_a_window_gets_small_answers_and_pauses(void *
     assert_in_range(path_note_served(peers, partner, BIG, false), 100, 300);
 }
 
-static bool keep_passed_on(void *context, unsigned from, unsigned to, const struct message *message)
+static bool keep_passed_on(void *context, unsigned, unsigned, const struct message *message)
 {
     struct buffer *kept = context;
 
-    (void)from;
-    (void)to;
     if (kept->size == 0 && message->kind == MESSAGE_EXCHANGE &&
         message->payload.data[0] == EXCHANGE_PASS_ON)
         buffer_append(kept, message->payload.data, message->payload.size);
@@ -320,10 +318,8 @@ static void test_registers_leave_an_owner_whose_link_has_a_long_queue(void **sta
     }
 }
 
-static void ignore_answer(struct node_rig *rig, struct bytes answer)
+static void ignore_answer(struct node_rig *, struct bytes)
 {
-    (void)rig;
-    (void)answer;
 }
 
 /* Puts a new key of 1 kB in the first region and another in the last, and lets `ms` pass. */

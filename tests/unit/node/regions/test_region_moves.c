@@ -100,10 +100,8 @@ static void test_handover_waits_for_a_relayed_write_of_the_epoch_before(void **s
     assert_int_not_equal(root_of(f, new).count, 0);
 }
 
-static bool drop_questions_of(void *context, unsigned from, unsigned to,
-                              const struct message *message)
+static bool drop_questions_of(void *context, unsigned from, unsigned, const struct message *message)
 {
-    (void)to;
     return message->kind != MESSAGE_EXCHANGE || from != *(const unsigned *)context;
 }
 
@@ -162,11 +160,8 @@ static void follow_lag(struct fixture *f, uint64_t written_ms, unsigned ms)
 
 static bool refuses_hints;
 
-static bool drop_hints(void *context, unsigned from, unsigned to, const struct message *message)
+static bool drop_hints(void *, unsigned, unsigned, const struct message *message)
 {
-    (void)context;
-    (void)from;
-    (void)to;
     return !(refuses_hints && message->kind == MESSAGE_APPLY);
 }
 
@@ -349,13 +344,11 @@ static void test_status_shows_the_bytes_the_rate_and_the_time_of_a_copy(void **s
     assert_in_range(left_ms, (f->rig.now_ms - half_ms) * 2 / 3, (f->rig.now_ms - half_ms) * 3 / 2);
 }
 
-static bool count_offers(void *context, unsigned from, unsigned to, const struct message *message)
+static bool count_offers(void *context, unsigned, unsigned, const struct message *message)
 {
     const bool offers =
         message->kind == MESSAGE_EXCHANGE && message->payload.data[0] == EXCHANGE_OFFER;
 
-    (void)from;
-    (void)to;
     *(unsigned *)context += offers;
     return !offers;
 }

@@ -58,11 +58,8 @@ static void test_a_refused_write_is_fetched_at_once(void **state)
     assert_int_equal(lag_of(f, 0, 1), 0);
 }
 
-static bool drop_questions_of_first(void *context, unsigned from, unsigned to,
-                                    const struct message *message)
+static bool drop_questions_of_first(void *, unsigned from, unsigned, const struct message *message)
 {
-    (void)context;
-    (void)to;
     return message->kind != MESSAGE_EXCHANGE || from != 0;
 }
 

@@ -8,9 +8,8 @@
 #define NOW  UINT64_C(1700000000123456)
 #define HOUR UINT64_C(3600000000)
 
-static void test_stamps_keep_every_microsecond(void **state)
+static void test_stamps_keep_every_microsecond(void **)
 {
-    (void)state;
     for (uint64_t us = NOW; us < NOW + 2000; us++) {
         assert_int_equal(lww_us_of_stamp(lww_stamp_of_us(us)), us);
         assert_int_equal(lww_stamp_of_us(us) >> 16, us / 1000);
@@ -19,7 +18,7 @@ static void test_stamps_keep_every_microsecond(void **state)
         assert_true(lww_stamp_of_us(lww_us_of_stamp(stamp) + 1) > stamp);
 }
 
-static void test_a_timestamp_is_above_the_key_and_the_client(void **state)
+static void test_a_timestamp_is_above_the_key_and_the_client(void **)
 {
     static const struct {
         struct lww_write write;
@@ -42,16 +41,14 @@ static void test_a_timestamp_is_above_the_key_and_the_client(void **state)
         {{NOW, 3000000, NOW + HOUR, 0}, NOW + HOUR + 1},
     };
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++)
         assert_int_equal(lww_timestamp_us(&cases[i].write), cases[i].expected_us);
 }
 
 /* The writes are sent in bursts of 1,000 at the same time, and each waits longer than the one
  * before it. */
-static void test_each_write_of_a_pipeline_replaces_the_one_before_it(void **state)
+static void test_each_write_of_a_pipeline_replaces_the_one_before_it(void **)
 {
-    (void)state;
     for (uint64_t step_us = 1; step_us <= 10000; step_us *= 10) {
         struct lww_write write = {0};
 
@@ -66,11 +63,10 @@ static void test_each_write_of_a_pipeline_replaces_the_one_before_it(void **stat
     }
 }
 
-static void test_a_slow_answer_does_not_widen_the_bounds_of_a_clock(void **state)
+static void test_a_slow_answer_does_not_widen_the_bounds_of_a_clock(void **)
 {
     struct remote_clock clock = {0};
 
-    (void)state;
     remote_clock_sample(&clock, 5001, 1000, 1002);
     remote_clock_sample(&clock, 6001, 2000, 9000);
     assert_int_equal(remote_clock_earliest(&clock, 10000), 13999);

@@ -63,10 +63,8 @@ static uint32_t get(struct fixture *f, uint64_t set)
     return ended(f, node_rig_get(&f->rig, 0, "k", &options));
 }
 
-static bool loses_writes(void *context, unsigned from, unsigned to, const struct message *message)
+static bool loses_writes(void *, unsigned, unsigned to, const struct message *message)
 {
-    (void)context;
-    (void)from;
     return to != ALONE || message->kind != MESSAGE_APPLY;
 }
 

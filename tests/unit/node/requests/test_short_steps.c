@@ -178,11 +178,10 @@ static void step_twins(struct twins *twins)
     assert_same_state(&twins->general, read);
 }
 
-static void test_a_short_step_leaves_the_state_of_the_general_one(void **state)
+static void test_a_short_step_leaves_the_state_of_the_general_one(void **)
 {
     CLEANUP(mem_freep) struct twins *twins = mem_alloc(sizeof(*twins));
 
-    (void)state;
     make_copies(twins);
     for (unsigned i = 0; i < READS; i++) {
         start_twins(twins);
@@ -265,11 +264,8 @@ static void draw_write(struct fixture *f, struct prng *prng, unsigned machine, c
     node_rig_put(&f->rig, machine, key, bytes_of(large, one_in(prng, 4) ? BIG : 10), &f->options);
 }
 
-static bool lose_writes_to_0(void *context, unsigned from, unsigned to,
-                             const struct message *message)
+static bool lose_writes_to_0(void *, unsigned, unsigned to, const struct message *message)
 {
-    (void)context;
-    (void)from;
     return to != 0 || message->kind != MESSAGE_APPLY;
 }
 
@@ -344,14 +340,13 @@ static void assert_same_history(const struct node_rig *general, const struct nod
     }
 }
 
-static void test_clusters_answer_repair_and_count_the_same_with_short_steps(void **state)
+static void test_clusters_answer_repair_and_count_the_same_with_short_steps(void **)
 {
     static const struct {
         unsigned nodes;
         void (*configure)(struct node_config *config);
     } clusters[] = {{3, sample_some}, {4, give_defaults}, {6, form_two_regions}};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(clusters); i++) {
         CLEANUP(mem_freep) struct fixture *general = mem_alloc(sizeof(*general));
         CLEANUP(mem_freep) struct fixture *shortened = mem_alloc(sizeof(*shortened));

@@ -32,9 +32,8 @@ static struct fixture *form_with_value(void **state)
 }
 
 /* `context` points to the machines that get no copies of writes, by bit. */
-static bool loses_copies(void *context, unsigned from, unsigned to, const struct message *message)
+static bool loses_copies(void *context, unsigned, unsigned to, const struct message *message)
 {
-    (void)from;
     return message->kind != MESSAGE_APPLY || !(*(unsigned *)context >> to & 1);
 }
 

@@ -39,11 +39,8 @@ static uint64_t count(struct fixture *f, const char *level, enum level_count wha
     return sum;
 }
 
-static bool lose_writes_to_0(void *context, unsigned from, unsigned to,
-                             const struct message *message)
+static bool lose_writes_to_0(void *, unsigned, unsigned to, const struct message *message)
 {
-    (void)context;
-    (void)from;
     return to != 0 || message->kind != MESSAGE_APPLY;
 }
 

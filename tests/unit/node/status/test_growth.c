@@ -14,11 +14,10 @@ static uint64_t left_ms(const struct growth *growth, uint64_t now_ms, uint64_t k
     return growth_left_ms(growth_rate(growth, now_ms, keys), room);
 }
 
-static void test_the_time_left_follows_the_rate_of_new_keys(void **state)
+static void test_the_time_left_follows_the_rate_of_new_keys(void **)
 {
     struct growth growth = {0};
 
-    (void)state;
     assert_int_equal(left_ms(&growth, MINUTE_MS, 500, 100), 0);
     growth_note(&growth, START_MS, 500);
     assert_int_equal(left_ms(&growth, START_MS + 100, 510, 100), 0);
@@ -28,12 +27,11 @@ static void test_the_time_left_follows_the_rate_of_new_keys(void **state)
     assert_int_equal(left_ms(&growth, START_MS + MINUTE_MS, 510, 0), 1);
 }
 
-static void test_the_rate_of_more_than_an_hour_ago_does_not_count(void **state)
+static void test_the_rate_of_more_than_an_hour_ago_does_not_count(void **)
 {
     struct growth growth = {0};
     uint64_t now_ms = START_MS, keys = 0;
 
-    (void)state;
     for (unsigned minute = 0; minute < 200; minute++, now_ms += MINUTE_MS) {
         growth_note(&growth, now_ms, keys);
         keys += minute < 130 ? 1 : 100;

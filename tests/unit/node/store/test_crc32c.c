@@ -6,11 +6,10 @@
 
 #include <cmocka.h>
 
-static void test_known_answers(void **state)
+static void test_known_answers(void **)
 {
     uint8_t bytes[32];
 
-    (void)state;
     /* RFC 3720, B.4. */
     assert_int_equal(crc32c(0, bytes_of_string("123456789")), 0xe3069283);
     memset(bytes, 0, sizeof(bytes));
@@ -19,11 +18,10 @@ static void test_known_answers(void **state)
     assert_int_equal(crc32c(0, bytes_of(bytes, sizeof(bytes))), 0x62a8ab43);
 }
 
-static void test_table_and_instruction_agree_at_every_length_and_split(void **state)
+static void test_table_and_instruction_agree_at_every_length_and_split(void **)
 {
     uint8_t bytes[67];
 
-    (void)state;
     for (size_t i = 0; i < sizeof(bytes); i++)
         bytes[i] = (uint8_t)(i * 37 + 11);
     for (size_t size = 0; size <= sizeof(bytes); size++) {
@@ -38,11 +36,10 @@ static void test_table_and_instruction_agree_at_every_length_and_split(void **st
     }
 }
 
-static void test_they_agree_on_input_of_several_blocks(void **state)
+static void test_they_agree_on_input_of_several_blocks(void **)
 {
     static uint8_t bytes[13000];
 
-    (void)state;
     for (size_t i = 0; i < sizeof(bytes); i++)
         bytes[i] = (uint8_t)(i * i / 7);
     for (size_t size = 3990; size < sizeof(bytes) - 8; size += 5) {

@@ -45,11 +45,10 @@ static void assert_put(struct rig *rig, enum store_space space, unsigned key, si
     assert_int_equal(rig_put(rig, space, key, size), 0);
 }
 
-static void test_reads_what_was_put_before_and_after_it_is_written(void **state)
+static void test_reads_what_was_put_before_and_after_it_is_written(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     assert_version(&rig, STORE_OWN, 1, 0);
@@ -65,11 +64,10 @@ static void test_reads_what_was_put_before_and_after_it_is_written(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_turn_is_one_write(void **state)
+static void test_a_turn_is_one_write(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     for (unsigned key = 0; key < 8; key++)
@@ -82,11 +80,10 @@ static void test_a_turn_is_one_write(void **state)
     rig_fini(&rig);
 }
 
-static void test_everything_written_survives_a_kill(void **state)
+static void test_everything_written_survives_a_kill(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     for (unsigned i = 0; i < 200; i++) {
@@ -101,11 +98,10 @@ static void test_everything_written_survives_a_kill(void **state)
     rig_fini(&rig);
 }
 
-static void test_what_was_not_written_is_gone_whole(void **state)
+static void test_what_was_not_written_is_gone_whole(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     assert_put(&rig, STORE_OWN, 1, 100);
@@ -116,17 +112,15 @@ static void test_what_was_not_written_is_gone_whole(void **state)
     rig_fini(&rig);
 }
 
-static uint64_t same_position(unsigned key)
+static uint64_t same_position(unsigned)
 {
-    (void)key;
     return UINT64_C(0x1234567812345678);
 }
 
-static void test_keys_that_share_a_position_stay_apart(void **state)
+static void test_keys_that_share_a_position_stay_apart(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.position = same_position;
     rig_open(&rig);
@@ -145,7 +139,7 @@ static void test_keys_that_share_a_position_stay_apart(void **state)
 }
 
 /* Two keys that agree in all that the index holds of a key. */
-static void test_a_read_compares_the_whole_key(void **state)
+static void test_a_read_compares_the_whole_key(void **)
 {
     struct rig rig;
     struct store_record record = {.object = bytes_of_string("object")}, found;
@@ -153,7 +147,6 @@ static void test_a_read_compares_the_whole_key(void **state)
     char name[16];
     uint64_t write;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.position = same_position;
     rig_open(&rig);
@@ -175,14 +168,13 @@ static void test_a_read_compares_the_whole_key(void **state)
 
 /* A read that finds one entry at its position does not compare fingerprints, so the state of that
  * entry must not decide the result for another key. */
-static void test_the_state_of_a_sole_entry_is_not_that_of_another_key(void **state)
+static void test_the_state_of_a_sole_entry_is_not_that_of_another_key(void **)
 {
     struct rig rig;
     struct store_key stored, other;
     char names[2][16];
     struct entry *entry;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.position = same_position;
     rig_open(&rig);
@@ -198,7 +190,7 @@ static void test_the_state_of_a_sole_entry_is_not_that_of_another_key(void **sta
     rig_fini(&rig);
 }
 
-static void test_kept_copies_are_found_by_target(void **state)
+static void test_kept_copies_are_found_by_target(void **)
 {
     struct rig rig;
     struct store_record record;
@@ -206,7 +198,6 @@ static void test_kept_copies_are_found_by_target(void **state)
     const struct store_target target = {102, 0, 1};
     unsigned seen = 0;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     for (unsigned key = 0; key < 30; key++)
@@ -229,7 +220,7 @@ static void test_kept_copies_are_found_by_target(void **state)
 }
 
 /* Millions may be kept for who is down, while others get theirs; and none when it is back. */
-static void test_copies_for_others_take_little_time_and_no_memory_when_they_are_gone(void **state)
+static void test_copies_for_others_take_little_time_and_no_memory_when_they_are_gone(void **)
 {
     enum { COPIES = 100000 };
     static const struct store_target down = {1, 0, 2}, its_other_loop = {1, 1, 2},
@@ -238,7 +229,6 @@ static void test_copies_for_others_take_little_time_and_no_memory_when_they_are_
     struct store_hints kept = {0};
     uint64_t cursor = 0, memory = 0;
 
-    (void)state;
     for (uint64_t i = 1; i <= COPIES; i++) {
         record.key.position = i * (UINT64_MAX / COPIES);
         record.targets[0] = i == 1 ? 2 : 1;
@@ -261,11 +251,10 @@ static void test_copies_for_others_take_little_time_and_no_memory_when_they_are_
     store_hints_fini(&kept);
 }
 
-static void test_limits_refuse(void **state)
+static void test_limits_refuse(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.options.hint_bytes_max = 2000;
     rig.options.unsynced_bytes_max = 10000;
@@ -283,11 +272,10 @@ static void test_limits_refuse(void **state)
     rig_fini(&rig);
 }
 
-static void test_alone_a_record_may_pass_the_limit(void **state)
+static void test_alone_a_record_may_pass_the_limit(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.options.unsynced_bytes_max = 1000;
     rig_open(&rig);
@@ -312,12 +300,11 @@ static uint64_t borrow_all(struct rig *rig, uint64_t free_bytes)
     return lent;
 }
 
-static void test_deletes_leave_room_for_compaction(void **state)
+static void test_deletes_leave_room_for_compaction(void **)
 {
     struct rig rig;
     uint64_t lent;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     rig_settle(&rig, 10);
@@ -348,11 +335,10 @@ static bool begins_compaction(struct rig *rig)
     return rig->store->compaction.state != COMPACTION_IDLE;
 }
 
-static void test_deletes_take_no_room_that_compaction_counts_on(void **state)
+static void test_deletes_take_no_room_that_compaction_counts_on(void **)
 {
     struct rig rig;
 
-    (void)state;
     open_with_some_waste(&rig);
     store_set_space(rig.store, SEGMENT, 1000000);
     assert_true(begins_compaction(&rig));
@@ -360,25 +346,23 @@ static void test_deletes_take_no_room_that_compaction_counts_on(void **state)
     rig_fini(&rig);
 }
 
-static void test_compaction_counts_on_no_room_that_deletes_have_taken(void **state)
+static void test_compaction_counts_on_no_room_that_deletes_have_taken(void **)
 {
     struct rig rig;
 
-    (void)state;
     open_with_some_waste(&rig);
     assert_true(borrow_all(&rig, SEGMENT) > SEGMENT / 3);
     assert_false(begins_compaction(&rig));
     rig_fini(&rig);
 }
 
-static void test_free_space_limits(void **state)
+static void test_free_space_limits(void **)
 {
     struct rig rig;
     struct store_record tombstone = {.object = bytes_of_string("t"), .essential = true};
     char name[16];
     uint64_t write;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_NONE);
@@ -398,11 +382,10 @@ static void test_free_space_limits(void **state)
     rig_fini(&rig);
 }
 
-static void test_objects_larger_than_a_read_and_a_segment(void **state)
+static void test_objects_larger_than_a_read_and_a_segment(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     assert_put(&rig, STORE_OWN, 1, 3 << 20);
@@ -418,7 +401,7 @@ static void test_objects_larger_than_a_read_and_a_segment(void **state)
 }
 
 /* Compaction moves the record and removes its file while a read is under way. */
-static void test_a_read_follows_a_record_that_moves(void **state)
+static void test_a_read_follows_a_record_that_moves(void **)
 {
     struct event gone = {.kind = EVENT_DISK_READ, .from = 7, .error = 2};
     struct store_result result;
@@ -428,7 +411,6 @@ static void test_a_read_follows_a_record_that_moves(void **state)
     struct store_key key;
     struct bytes bytes;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     key = rig_key(&rig, STORE_OWN, 1, name);
@@ -503,12 +485,11 @@ static struct found look_into_log(const struct rig *rig, uint64_t sequence_max)
 }
 
 /* So that who reads a partition reads the disk in its order. */
-static void test_compaction_writes_in_ring_order_what_several_segments_held(void **state)
+static void test_compaction_writes_in_ring_order_what_several_segments_held(void **)
 {
     struct rig rig;
     struct found before, after;
 
-    (void)state;
     rig_init(&rig, 8 * SEGMENT);
     rig.options.checkpoint_bytes = UINT64_MAX;
     rig_open(&rig);
@@ -533,13 +514,12 @@ static void test_compaction_writes_in_ring_order_what_several_segments_held(void
 }
 
 /* What clients wait for goes on within a turn, compaction does not. */
-static void test_compaction_takes_one_step_a_turn(void **state)
+static void test_compaction_takes_one_step_a_turn(void **)
 {
     struct rig rig;
     struct store_status status;
     unsigned reads;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.options.checkpoint_bytes = UINT64_MAX;
     rig_open(&rig);
@@ -565,12 +545,11 @@ static void test_compaction_takes_one_step_a_turn(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_failed_write_is_repeated_elsewhere(void **state)
+static void test_a_failed_write_is_repeated_elsewhere(void **)
 {
     struct rig rig;
     struct store_status status;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.fail_write = 3;
     rig_open(&rig);
@@ -593,13 +572,12 @@ static void test_a_failed_write_is_repeated_elsewhere(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_second_failure_is_final(void **state)
+static void test_a_second_failure_is_final(void **)
 {
     struct event again = {.kind = EVENT_SYNC_FAILED, .write = 1, .error = 5};
     struct store_result result;
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.fail_sync = 1;
     rig.fail_write = 2;
@@ -618,13 +596,12 @@ static void test_a_second_failure_is_final(void **state)
     rig_fini(&rig);
 }
 
-static void test_an_unreadable_key_is_never_absent_until_put_again(void **state)
+static void test_an_unreadable_key_is_never_absent_until_put_again(void **)
 {
     struct rig rig;
     uint32_t version;
     struct store_status status;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     assert_put(&rig, STORE_OWN, 1, 100);

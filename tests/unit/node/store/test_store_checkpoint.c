@@ -66,12 +66,11 @@ static uint64_t log_bytes(const struct rig *rig)
     return bytes;
 }
 
-static void test_a_clean_start_reads_no_log(void **state)
+static void test_a_clean_start_reads_no_log(void **)
 {
     struct rig rig;
     struct store_status before;
 
-    (void)state;
     init(&rig);
     before = rig_status(&rig);
     assert_true(before.checkpoints > 0);
@@ -88,11 +87,10 @@ static void test_a_clean_start_reads_no_log(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_start_after_a_kill_reads_the_log_behind_the_checkpoint(void **state)
+static void test_a_start_after_a_kill_reads_the_log_behind_the_checkpoint(void **)
 {
     struct rig rig;
 
-    (void)state;
     init(&rig);
     reopen(&rig);
     for (unsigned key = 0; key < KEYS; key++)
@@ -114,12 +112,11 @@ static void test_a_start_after_a_kill_reads_the_log_behind_the_checkpoint(void *
 }
 
 /* What one start found out by reading everything, the next one must not forget. */
-static void test_what_is_lost_or_unreadable_stays_so(void **state)
+static void test_what_is_lost_or_unreadable_stays_so(void **)
 {
     struct rig rig;
     uint32_t version;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.key_count = KEYS;
     rig.options.checkpoint_bytes = UINT64_MAX;
@@ -195,14 +192,13 @@ static uint64_t next_bit(uint64_t bit, uint64_t bits)
     return bit;
 }
 
-static void test_every_flipped_bit_of_a_checkpoint_costs_no_key(void **state)
+static void test_every_flipped_bit_of_a_checkpoint_costs_no_key(void **)
 {
     struct rig rig;
     struct saved saved = {0};
     uint64_t bits;
     unsigned scans = 0, loads = 0;
 
-    (void)state;
     init(&rig);
     rig_end(&rig, RIG_KILL);
     save(&rig, &saved);
@@ -224,12 +220,11 @@ static void test_every_flipped_bit_of_a_checkpoint_costs_no_key(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_checkpoint_that_is_cut_or_unreadable_costs_no_key(void **state)
+static void test_a_checkpoint_that_is_cut_or_unreadable_costs_no_key(void **)
 {
     struct rig rig;
     struct saved saved = {0};
 
-    (void)state;
     init(&rig);
     rig_end(&rig, RIG_KILL);
     save(&rig, &saved);
@@ -253,12 +248,11 @@ static void test_a_checkpoint_that_is_cut_or_unreadable_costs_no_key(void **stat
 }
 
 /* Of a round that did not end, or one that is over, nothing stays. */
-static void test_only_the_newest_whole_checkpoint_counts(void **state)
+static void test_only_the_newest_whole_checkpoint_counts(void **)
 {
     struct rig rig;
     struct saved former = {0};
 
-    (void)state;
     init(&rig);
     save(&rig, &former);
     reopen(&rig);
@@ -350,21 +344,19 @@ static void check_older_tags(uint64_t format, unsigned tag, const char *other)
     rig_fini(&rig);
 }
 
-static void test_an_older_checkpoint_loads_and_the_scrub_adds_its_tags(void **state)
+static void test_an_older_checkpoint_loads_and_the_scrub_adds_its_tags(void **)
 {
     const unsigned shared = bucket_id_shared_tag(store_bucket_id(bytes_of_string("b"), false));
 
-    (void)state;
     check_older_tags(UINT64_MAX - 1, 0, "other");
     check_older_tags(UINT64_MAX - 2, shared, twin_bucket("b", false, 0).text);
 }
 
 /* A round that was under way counts for nothing, and the next one for all. */
-static void test_a_failed_sync_spoils_no_checkpoint(void **state)
+static void test_a_failed_sync_spoils_no_checkpoint(void **)
 {
     unsigned syncs;
 
-    (void)state;
     for (unsigned k = 1;; k++) {
         struct rig rig;
 
@@ -399,12 +391,11 @@ static bool rooted(const struct disk_file *file)
     return memcmp(file->seen.data, blank, sizeof(blank)) != 0;
 }
 
-static void test_a_round_ends_with_a_failed_sync(void **state)
+static void test_a_round_ends_with_a_failed_sync(void **)
 {
     struct rig rig;
     uint64_t former, broken;
 
-    (void)state;
     init(&rig);
     reopen(&rig);
     former = checkpoint_file(&rig)->id;
@@ -430,12 +421,11 @@ static void test_a_round_ends_with_a_failed_sync(void **state)
 
 /* Slices speak of records that a power loss could take until they are synced, and the
  * former checkpoint is needed until the root is. */
-static void test_a_checkpoint_counts_once_it_and_its_log_are_synced(void **state)
+static void test_a_checkpoint_counts_once_it_and_its_log_are_synced(void **)
 {
     struct rig rig;
     uint64_t former;
 
-    (void)state;
     init(&rig);
     reopen(&rig);
     former = checkpoint_file(&rig)->id;
@@ -462,11 +452,10 @@ static void test_a_checkpoint_counts_once_it_and_its_log_are_synced(void **state
 
 /* A slice cut between a copy and the end of what was copied would not know that the key is
  * on disk twice, and its removal would go while one of the two is left. */
-static void test_no_round_begins_while_a_compaction_is_under_way(void **state)
+static void test_no_round_begins_while_a_compaction_is_under_way(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.key_count = KEYS;
     rig.options.checkpoint_bytes = 2 * SEGMENT;
@@ -502,11 +491,10 @@ static void test_no_round_begins_while_a_compaction_is_under_way(void **state)
 }
 
 /* The log it speaks of may be gone: a checkpoint hides no missing segment. */
-static void test_a_segment_that_a_checkpoint_knows_is_missed(void **state)
+static void test_a_segment_that_a_checkpoint_knows_is_missed(void **)
 {
     struct rig rig;
 
-    (void)state;
     init(&rig);
     rig_end(&rig, RIG_KILL);
     rig.lies = true;
@@ -523,12 +511,11 @@ static void test_a_segment_that_a_checkpoint_knows_is_missed(void **state)
     rig_fini(&rig);
 }
 
-static void test_no_checkpoint_begins_without_room_for_it(void **state)
+static void test_no_checkpoint_begins_without_room_for_it(void **)
 {
     struct rig rig;
     uint64_t before;
 
-    (void)state;
     init(&rig);
     before = rig_status(&rig).checkpoints;
     reopen(&rig);
@@ -549,12 +536,11 @@ static void test_no_checkpoint_begins_without_room_for_it(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_checkpoint_that_does_not_fit_the_log_costs_no_key(void **state)
+static void test_a_checkpoint_that_does_not_fit_the_log_costs_no_key(void **)
 {
     struct index_cursor cursor = {0};
     struct rig rig;
 
-    (void)state;
     init(&rig);
     reopen(&rig);
     assert_int_equal(rig_put(&rig, STORE_OWN, 8, 900), 0);

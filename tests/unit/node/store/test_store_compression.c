@@ -113,12 +113,11 @@ static void stop_store(bool with_checkpoint)
         disk_unlink(&rig.disk, files[i].id);
 }
 
-static void test_old_segments_shrink_and_peers_see_the_same_sizes(void **state)
+static void test_old_segments_shrink_and_peers_see_the_same_sizes(void **)
 {
     struct merkle_sum before, after;
     uint64_t plain, own;
 
-    (void)state;
     start(false);
     fill();
     wait_s(20);
@@ -151,9 +150,8 @@ static void keep_busy_s(unsigned seconds)
     }
 }
 
-static void test_a_busy_store_waits_a_minute_unless_the_disk_is_short(void **state)
+static void test_a_busy_store_waits_a_minute_unless_the_disk_is_short(void **)
 {
-    (void)state;
     for (unsigned is_short = 0; is_short < 2; is_short++) {
         start(true);
         fill();
@@ -167,11 +165,10 @@ static void test_a_busy_store_waits_a_minute_unless_the_disk_is_short(void **sta
     }
 }
 
-static void test_values_that_do_not_shrink_are_read_once_and_never_copied(void **state)
+static void test_values_that_do_not_shrink_are_read_once_and_never_copied(void **)
 {
     uint64_t read;
 
-    (void)state;
     start(true);
     rig.text = false;
     fill();
@@ -184,13 +181,12 @@ static void test_values_that_do_not_shrink_are_read_once_and_never_copied(void *
     rig_fini(&rig);
 }
 
-static void test_hints_and_large_records_stay_plain(void **state)
+static void test_hints_and_large_records_stay_plain(void **)
 {
     const size_t header = LOG_RECORD_SIZE + strlen("b") + strlen("key-0");
     char name[16];
     struct store_key hint;
 
-    (void)state;
     start_compressed();
     assert_int_equal(rig_put(&rig, STORE_HINT, 0, SIZE), 0);
     assert_int_equal(rig_put(&rig, STORE_OWN, 0, INDEX_COMPRESSED_MAX - header), 0);
@@ -208,9 +204,8 @@ static void test_hints_and_large_records_stay_plain(void **state)
     rig_fini(&rig);
 }
 
-static void test_switching_off_decompresses_when_there_is_room(void **state)
+static void test_switching_off_decompresses_when_there_is_room(void **)
 {
-    (void)state;
     start_compressed();
     stop_store(true);
     rig.options.compression = false;
@@ -234,9 +229,8 @@ static void test_switching_off_decompresses_when_there_is_room(void **state)
 }
 
 /* The segment is not worth compacting, and none of its live records is compressed. */
-static void test_switching_off_removes_a_dictionary_that_only_dead_records_need(void **state)
+static void test_switching_off_removes_a_dictionary_that_only_dead_records_need(void **)
 {
-    (void)state;
     start_compressed();
     for (unsigned key = 0; key < KEYS; key++)
         assert_int_equal(rig_put(&rig, STORE_OWN, key, 300), 0);
@@ -258,12 +252,11 @@ static struct store_full_compaction_status compact_fully(unsigned seconds)
     return store_full_compaction_status(rig.store);
 }
 
-static void test_a_full_compaction_replaces_every_file_when_there_is_room(void **state)
+static void test_a_full_compaction_replaces_every_file_when_there_is_room(void **)
 {
     static struct store_segment before[DISK_FILES_MAX];
     unsigned count;
 
-    (void)state;
     start_compressed();
     stop_store(true);
     rig_open(&rig);
@@ -283,9 +276,8 @@ static void test_a_full_compaction_replaces_every_file_when_there_is_room(void *
 }
 
 /* The second run finds the same records as the first, so it may make the same dictionary. */
-static void test_a_full_compaction_keeps_the_records_compressed(void **state)
+static void test_a_full_compaction_keeps_the_records_compressed(void **)
 {
-    (void)state;
     start_compressed();
     for (unsigned run = 0; run < 3; run++) {
         store_full_compaction_begin(rig.store, &rig.effects);
@@ -301,9 +293,8 @@ static void test_a_full_compaction_keeps_the_records_compressed(void **state)
 }
 
 /* A checkpoint has the names of keys. */
-static void test_a_full_compaction_removes_a_checkpoint_that_it_cannot_replace(void **state)
+static void test_a_full_compaction_removes_a_checkpoint_that_it_cannot_replace(void **)
 {
-    (void)state;
     start(false);
     fill();
     stop_store(true);
@@ -326,11 +317,10 @@ static void test_a_full_compaction_removes_a_checkpoint_that_it_cannot_replace(v
     rig_fini(&rig);
 }
 
-static void test_a_full_compaction_survives_its_end_at_every_step(void **state)
+static void test_a_full_compaction_survives_its_end_at_every_step(void **)
 {
     bool died = true;
 
-    (void)state;
     for (unsigned step = 1; died; step++) {
         start_compressed();
         assert_int_equal(rig_erase(&rig, STORE_OWN, 2), 0);
@@ -346,9 +336,8 @@ static void test_a_full_compaction_survives_its_end_at_every_step(void **state)
 }
 
 /* A replay that could not decompress a dead record would report damage. */
-static void test_a_dictionary_stays_while_dead_records_need_it(void **state)
+static void test_a_dictionary_stays_while_dead_records_need_it(void **)
 {
-    (void)state;
     start_compressed();
     set_compression(false);
     store_set_space(rig.store, DISK / 8, DISK);
@@ -375,9 +364,8 @@ static void damage_dictionary(unsigned copy, uint64_t bit)
     rig.lies = false; /* the rig still demands every key */
 }
 
-static void test_one_damaged_copy_of_a_dictionary_loses_nothing(void **state)
+static void test_one_damaged_copy_of_a_dictionary_loses_nothing(void **)
 {
-    (void)state;
     start_compressed();
     for (unsigned round = 0; round < 120; round++) {
         stop_store(round % 4 < 2);
@@ -395,9 +383,8 @@ static void test_one_damaged_copy_of_a_dictionary_loses_nothing(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_running_store_replaces_both_copies(void **state)
+static void test_a_running_store_replaces_both_copies(void **)
 {
-    (void)state;
     start_compressed();
     damage_dictionary(0, 1000);
     damage_dictionary(1, 1000);
@@ -423,9 +410,8 @@ static void assert_check_says(const char *part, bool whole)
     rig.options.read_only = false;
 }
 
-static void test_records_without_their_dictionary_are_damaged_and_not_absent(void **state)
+static void test_records_without_their_dictionary_are_damaged_and_not_absent(void **)
 {
-    (void)state;
     for (unsigned run = 0; run < 2; run++) {
         uint32_t version;
 
@@ -451,9 +437,8 @@ static void test_records_without_their_dictionary_are_damaged_and_not_absent(voi
     }
 }
 
-static void test_a_read_error_is_not_taken_for_a_lost_dictionary(void **state)
+static void test_a_read_error_is_not_taken_for_a_lost_dictionary(void **)
 {
-    (void)state;
     start_compressed();
     for (unsigned count = 1; count < 6; count++) {
         stop_store(false);
@@ -465,9 +450,8 @@ static void test_a_read_error_is_not_taken_for_a_lost_dictionary(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_bit_error_costs_only_its_own_record(void **state)
+static void test_a_bit_error_costs_only_its_own_record(void **)
 {
-    (void)state;
     for (unsigned bit = 0, bits = 1; bit < bits; bit += 5) {
         struct entry entry;
         uint32_t version;
@@ -521,11 +505,10 @@ static unsigned check_copy_of(const struct store_segment *segment)
     return count;
 }
 
-static void test_a_copy_of_the_store_gets_plain_objects(void **state)
+static void test_a_copy_of_the_store_gets_plain_objects(void **)
 {
     unsigned copied = 0;
 
-    (void)state;
     start_compressed();
     for (unsigned i = list_files(1, STORE_CHECKPOINT, files); i-- > 0;)
         copied += check_copy_of(&files[i]);
@@ -565,11 +548,10 @@ static void live_on(enum rig_crash crash)
     rig_fini(&rig);
 }
 
-static void test_survives_its_end_at_every_step(void **state)
+static void test_survives_its_end_at_every_step(void **)
 {
     bool died = true;
 
-    (void)state;
     for (unsigned run = 0; died; run++) {
         start(true);
         rig.disk.prng.state = run;
@@ -582,12 +564,11 @@ static void test_survives_its_end_at_every_step(void **state)
     }
 }
 
-static void test_survives_a_failure_of_every_write_and_sync(void **state)
+static void test_survives_a_failure_of_every_write_and_sync(void **)
 {
     enum { WRITE, SYNC, NO_SPACE, KINDS };
     bool failed = true;
 
-    (void)state;
     for (unsigned number = 1; failed; number++) {
         for (unsigned kind = 0; kind < KINDS; kind++) {
             start(true);
@@ -604,11 +585,10 @@ static void test_survives_a_failure_of_every_write_and_sync(void **state)
 }
 
 /* The files of an earlier run may be whole only in the page cache. Here they vanish later. */
-static void test_a_run_compresses_only_with_files_that_it_has_synced(void **state)
+static void test_a_run_compresses_only_with_files_that_it_has_synced(void **)
 {
     struct store_segment former[DICTIONARY_COPIES];
 
-    (void)state;
     start_compressed();
     stop_store(true);
     assert_int_equal(list_dictionaries(), DICTIONARY_COPIES);

@@ -95,11 +95,10 @@ static unsigned count_steps(void)
     return steps;
 }
 
-static void test_survives_its_end_at_every_step(void **state)
+static void test_survives_its_end_at_every_step(void **)
 {
     unsigned steps = count_steps();
 
-    (void)state;
     for (unsigned step = 1; step <= steps + 1; step++) {
         end_at(step, 0, RIG_KILL, step);
         for (unsigned i = 0; i < POWER_LOSSES; i++) {
@@ -109,11 +108,10 @@ static void test_survives_its_end_at_every_step(void **state)
     }
 }
 
-static void test_survives_every_torn_write(void **state)
+static void test_survives_every_torn_write(void **)
 {
     unsigned steps = count_steps();
 
-    (void)state;
     for (unsigned step = 1; step <= steps; step++) {
         /* Every byte of some writes, parts of all. */
         for (uint64_t bytes = 1; bytes < 700; bytes += step % 20 == 0 ? 1 : 61)
@@ -149,18 +147,16 @@ static unsigned fail_at(unsigned write, unsigned sync, unsigned count, enum rig_
     return done;
 }
 
-static void test_survives_every_failing_write(void **state)
+static void test_survives_every_failing_write(void **)
 {
-    (void)state;
     for (unsigned k = 1; fail_at(k, 0, 1, RIG_KILL) >= k; k++)
         (void)fail_at(k, 0, 1, (enum rig_crash)(1 + k % 2));
     for (unsigned k = 1; fail_at(k, 0, 2, RIG_KILL) >= k; k++)
         (void)fail_at(k, 0, 2, RIG_POWER_LOSS);
 }
 
-static void test_survives_every_failing_sync(void **state)
+static void test_survives_every_failing_sync(void **)
 {
-    (void)state;
     for (unsigned k = 1; fail_at(0, k, 1, RIG_KILL) >= k; k++)
         (void)fail_at(0, k, 1, (enum rig_crash)(1 + k % 2));
     for (unsigned k = 1; fail_at(0, k, 2, RIG_KILL) >= k; k++)
@@ -184,11 +180,10 @@ static void reopen(struct rig *rig)
 }
 
 /* The removal is copied, segment after segment, until the last old record is gone. */
-static void test_a_removal_outlives_what_was_written_twice(void **state)
+static void test_a_removal_outlives_what_was_written_twice(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.options.checkpoint_bytes = UINT64_MAX; /* the log is read when the store opens */
     rig_open(&rig);
@@ -209,11 +204,10 @@ static void test_a_removal_outlives_what_was_written_twice(void **state)
 }
 
 /* A removal that is dead hides nothing: only the put between two removals counts. */
-static void test_a_removal_is_not_counted_as_what_it_hides(void **state)
+static void test_a_removal_is_not_counted_as_what_it_hides(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.options.checkpoint_bytes = UINT64_MAX;
     rig_open(&rig);
@@ -231,11 +225,10 @@ static void test_a_removal_is_not_counted_as_what_it_hides(void **state)
 }
 
 /* The newest list names a segment that was given up in one that is given up in its turn. */
-static void test_a_given_up_segment_is_not_missed_when_the_word_for_it_moves(void **state)
+static void test_a_given_up_segment_is_not_missed_when_the_word_for_it_moves(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.options.checkpoint_bytes = UINT64_MAX;
     rig_open(&rig);
@@ -263,11 +256,10 @@ static void test_a_given_up_segment_is_not_missed_when_the_word_for_it_moves(voi
 }
 
 /* Segments are files that others left: the end of the log has something behind it. */
-static void test_what_an_earlier_segment_left_in_a_file_is_no_damage(void **state)
+static void test_what_an_earlier_segment_left_in_a_file_is_no_damage(void **)
 {
     unsigned stale = 0;
 
-    (void)state;
     for (unsigned rounds = 1; rounds < 30; rounds++) {
         struct rig rig;
         struct store_status status;
@@ -298,13 +290,12 @@ static void test_what_an_earlier_segment_left_in_a_file_is_no_damage(void **stat
 }
 
 /* The directory entry may come back with a power loss. */
-static void test_a_removed_segment_that_comes_back_does_not_count(void **state)
+static void test_a_removed_segment_that_comes_back_does_not_count(void **)
 {
     struct rig rig;
     struct buffer first = {0};
     struct bytes bytes;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     assert_int_equal(rig_put(&rig, STORE_OWN, 1, 500), 0);
@@ -379,11 +370,10 @@ static void test_a_machine_crash_takes_an_unsynced_write_and_nothing_else(void *
 
 /* The second crash takes the list that says where the first one left holes, and a later write
  * stays. */
-static void test_a_second_machine_crash_makes_no_corruption_of_the_holes_of_the_first(void **state)
+static void test_a_second_machine_crash_makes_no_corruption_of_the_holes_of_the_first(void **)
 {
     struct rig rig;
 
-    (void)state;
     put_five(&rig);
     rig_lose_write(&rig, 1);
     rig_open(&rig);
@@ -398,11 +388,10 @@ static void test_a_second_machine_crash_makes_no_corruption_of_the_holes_of_the_
 }
 
 /* The same damage to what was synced, or without a crash, or found later. */
-static void test_a_machine_crash_excuses_no_other_damage(void **state)
+static void test_a_machine_crash_excuses_no_other_damage(void **)
 {
     struct rig rig;
 
-    (void)state;
     put_five(&rig);
     rig_lose_write(&rig, 1);
     rig_flip_two(&rig, 1, 150); /* the first key's chunk */
@@ -429,11 +418,10 @@ static void test_a_machine_crash_excuses_no_other_damage(void **state)
 }
 
 /* A segment is full of dead records only if what replaced them cannot be lost. */
-static void test_a_segment_stays_until_what_replaced_its_records_is_synced(void **state)
+static void test_a_segment_stays_until_what_replaced_its_records_is_synced(void **)
 {
     struct rig rig;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.options.checkpoint_bytes = UINT64_MAX; /* compaction would wait for them */
     rig_open(&rig);
@@ -456,9 +444,8 @@ static void test_a_segment_stays_until_what_replaced_its_records_is_synced(void 
 }
 
 /* The header of an opening chunk without its list says nothing of older segments. */
-static void test_dies_again_and_again_in_its_first_write(void **state)
+static void test_dies_again_and_again_in_its_first_write(void **)
 {
-    (void)state;
     for (uint64_t bytes = 1; bytes < 300; bytes++) {
         struct rig rig;
 
@@ -557,11 +544,10 @@ static void random_run(uint64_t seed, struct sum *sum)
     rig_fini(&rig);
 }
 
-static void test_random_runs_agree_with_a_map(void **state)
+static void test_random_runs_agree_with_a_map(void **)
 {
     struct sum sum = {0};
 
-    (void)state;
     for (uint64_t seed = 1; seed <= 60; seed++)
         random_run(seed, &sum);
     assert_true(sum.compactions > 400);

@@ -69,12 +69,11 @@ static uint64_t file_bits(const struct rig *rig, unsigned index)
     return rig->disk.files[index].seen.size * 8;
 }
 
-static void test_every_flipped_bit_is_noticed_when_the_store_opens(void **state)
+static void test_every_flipped_bit_is_noticed_when_the_store_opens(void **)
 {
     struct rig rig;
     unsigned lost = 0, unreadable = 0, harmless = 0;
 
-    (void)state;
     init_small(&rig);
     rig_end(&rig, RIG_KILL);
     for (unsigned i = 0; i < rig.disk.file_count; i++) {
@@ -100,11 +99,10 @@ static void test_every_flipped_bit_is_noticed_when_the_store_opens(void **state)
     rig_fini(&rig);
 }
 
-static void test_every_flipped_bit_is_noticed_by_the_read(void **state)
+static void test_every_flipped_bit_is_noticed_by_the_read(void **)
 {
     struct rig rig;
 
-    (void)state;
     init_small(&rig);
     for (unsigned i = 0; i < rig.disk.file_count; i++) {
         uint64_t file = rig.disk.files[i].id;
@@ -135,12 +133,11 @@ static void compact_damaged(struct rig *rig, uint64_t file, uint64_t bit)
     rig_end(rig, RIG_KILL);
 }
 
-static void test_compaction_loses_nothing_to_a_flipped_bit(void **state)
+static void test_compaction_loses_nothing_to_a_flipped_bit(void **)
 {
     struct rig rig;
     struct buffer saved[2] = {{0}};
 
-    (void)state;
     init_small(&rig);
     rig_end(&rig, RIG_KILL);
     for (unsigned i = 0; i < 2; i++)
@@ -169,12 +166,11 @@ static bool is_whole(const struct rig *rig)
 
 /* Whatever the disk refuses for a while while the store opens: nothing that is written down then,
  * nor what is removed, derives from it. */
-static void test_a_read_that_fails_while_opening_leaves_no_trace(void **state)
+static void test_a_read_that_fails_while_opening_leaves_no_trace(void **)
 {
     struct rig rig;
     unsigned k = 0, reads;
 
-    (void)state;
     init(&rig);
     rig.options.checkpoint_bytes = SEGMENT;
     rig_end(&rig, RIG_KILL);
@@ -197,12 +193,11 @@ static void test_a_read_that_fails_while_opening_leaves_no_trace(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_disk_that_refuses_keeps_the_store_closed(void **state)
+static void test_a_disk_that_refuses_keeps_the_store_closed(void **)
 {
     struct rig rig;
     struct store_status status;
 
-    (void)state;
     init(&rig);
     rig_end(&rig, RIG_KILL);
     rig.fail_read = 1;
@@ -220,12 +215,11 @@ static void test_a_disk_that_refuses_keeps_the_store_closed(void **state)
 
 /* A read that fails is repeated; one that fails for long is a fault, and the next one asks again.
  */
-static void test_a_record_is_read_once_the_disk_gives_it(void **state)
+static void test_a_record_is_read_once_the_disk_gives_it(void **)
 {
     struct rig rig;
     uint32_t version;
 
-    (void)state;
     init(&rig);
     rig.fail_read = rig.reads + 1;
     rig.fail_count = 3;
@@ -239,12 +233,11 @@ static void test_a_record_is_read_once_the_disk_gives_it(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_record_that_can_be_read_again_is_no_longer_damaged(void **state)
+static void test_a_record_that_can_be_read_again_is_no_longer_damaged(void **)
 {
     struct rig rig;
     uint32_t version;
 
-    (void)state;
     init(&rig);
     rig_flip(&rig, 1, UINT64_C(8) * 3000);
     assert_int_equal(rig_get(&rig, STORE_OWN, 7, &version), STORE_E_UNREADABLE);
@@ -256,9 +249,8 @@ static void test_a_record_that_can_be_read_again_is_no_longer_damaged(void **sta
 }
 
 /* A segment that the disk refuses to read stays, and is compacted when it can be read. */
-static void test_a_read_that_fails_while_compacting_loses_nothing(void **state)
+static void test_a_read_that_fails_while_compacting_loses_nothing(void **)
 {
-    (void)state;
     for (unsigned k = 1; k <= 4; k++) {
         struct rig rig;
 
@@ -325,19 +317,17 @@ static void outlive_segment(bool late)
     rig_fini(&rig);
 }
 
-static void test_a_removal_outlives_a_segment_that_stays(void **state)
+static void test_a_removal_outlives_a_segment_that_stays(void **)
 {
-    (void)state;
     outlive_segment(false);
     outlive_segment(true);
 }
 
-static void test_a_missing_segment_is_noticed(void **state)
+static void test_a_missing_segment_is_noticed(void **)
 {
     struct rig rig;
     struct store_status status;
 
-    (void)state;
     init(&rig);
     rig_end(&rig, RIG_KILL);
     disk_unlink(&rig.disk, 1);
@@ -366,12 +356,11 @@ static bool check_says(struct rig *rig, const char *words)
 }
 
 /* No later segment names what is gone: what was noted beside the log does. */
-static void test_a_log_that_lost_its_end_is_noticed(void **state)
+static void test_a_log_that_lost_its_end_is_noticed(void **)
 {
     struct rig rig;
     struct store_status status;
 
-    (void)state;
     for (uint64_t first = 2; first > 0; first--) { /* the last segment, and all of them */
         init(&rig);
         rig_note_log_end(&rig);
@@ -389,12 +378,11 @@ static void test_a_log_that_lost_its_end_is_noticed(void **state)
 }
 
 /* The cut lies between two chunks, so the remaining log looks sound. */
-static void test_a_log_that_was_cut_short_is_noticed(void **state)
+static void test_a_log_that_was_cut_short_is_noticed(void **)
 {
     struct rig rig;
     struct store_status status;
 
-    (void)state;
     init(&rig);
     rig_note_log_end(&rig);
     rig_end(&rig, RIG_KILL);
@@ -409,12 +397,11 @@ static void test_a_log_that_was_cut_short_is_noticed(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_cut_segment_is_noticed(void **state)
+static void test_a_cut_segment_is_noticed(void **)
 {
     struct rig rig;
     struct store_status status;
 
-    (void)state;
     init(&rig);
     rig.lies = true;
     rig_end(&rig, RIG_KILL);
@@ -429,12 +416,11 @@ static void test_a_cut_segment_is_noticed(void **state)
     rig_fini(&rig);
 }
 
-static void test_another_stores_log_is_damage(void **state)
+static void test_another_stores_log_is_damage(void **)
 {
     struct rig rig;
     struct store_status status;
 
-    (void)state;
     init(&rig);
     rig_end(&rig, RIG_KILL);
     rig.options.store_id++;
@@ -446,12 +432,11 @@ static void test_another_stores_log_is_damage(void **state)
 }
 
 /* Damage stays known: the next start must not take it for something that was cut off. */
-static void test_damage_is_not_forgotten_by_a_restart(void **state)
+static void test_damage_is_not_forgotten_by_a_restart(void **)
 {
     struct rig rig;
     struct store_status status;
 
-    (void)state;
     init(&rig);
     assert_int_equal(rig_put(&rig, STORE_OWN, 7, 50), 0); /* the first segment is mostly dead */
     rig_turn(&rig); /* too early to compact it: nothing is synced */
@@ -468,12 +453,11 @@ static void test_damage_is_not_forgotten_by_a_restart(void **state)
 }
 
 /* Nothing says that these chunks were synced; but a later one is there. */
-static void test_damage_before_a_valid_chunk_is_no_unfinished_write(void **state)
+static void test_damage_before_a_valid_chunk_is_no_unfinished_write(void **)
 {
     struct rig rig;
     struct store_status status;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.key_count = KEYS;
     rig_open(&rig);
@@ -491,12 +475,11 @@ static void test_damage_before_a_valid_chunk_is_no_unfinished_write(void **state
     rig_fini(&rig);
 }
 
-static void test_a_check_reports_and_writes_nothing(void **state)
+static void test_a_check_reports_and_writes_nothing(void **)
 {
     struct rig rig;
     unsigned writes;
 
-    (void)state;
     init(&rig);
     rig_end(&rig, RIG_KILL);
     writes = rig.writes;
@@ -519,14 +502,13 @@ static void test_a_check_reports_and_writes_nothing(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_damaged_hint_is_replaced_past_the_limit(void **state)
+static void test_a_damaged_hint_is_replaced_past_the_limit(void **)
 {
     struct rig full;
     char name[16];
     uint32_t version;
     uint64_t write;
 
-    (void)state;
     rig_init(&full, 1 << 20);
     full.options.hint_bytes_max = 2000;
     rig_open(&full);

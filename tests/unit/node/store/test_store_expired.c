@@ -13,17 +13,15 @@ enum { SEGMENT = 1 << 16, NOW_MS = 1000000, HOUR_MS = 3600000, DISK = 100 * SEGM
 
 static struct rig rig;
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     return 0;
 }
 
-static int finish(void **state)
+static int finish(void **)
 {
-    (void)state;
     rig_fini(&rig);
     return 0;
 }
@@ -76,13 +74,12 @@ static void reopen(bool clean)
     assert_int_equal(rig_status(&rig).from_checkpoint, clean);
 }
 
-static void test_the_index_knows_the_expired_records_and_hints(void **state)
+static void test_the_index_knows_the_expired_records_and_hints(void **)
 {
     const struct version expires = {.expires_ms = NOW_MS + 1};
     const struct version last_write = {.expires_ms = NOW_MS + 1, .flags = VERSION_LWW, .stamp = 1};
     const uint64_t before = rig_status(&rig).next_sequence;
 
-    (void)state;
     for (unsigned key = 0; key < 20; key += 10) {
         const enum store_space space = key == 0 ? STORE_OWN : STORE_HINT;
 
@@ -106,13 +103,12 @@ static void test_the_index_knows_the_expired_records_and_hints(void **state)
     }
 }
 
-static void test_hints_from_an_older_checkpoint_are_read_once(void **state)
+static void test_hints_from_an_older_checkpoint_are_read_once(void **)
 {
     char name[16];
     const struct store_key key = rig_key(&rig, STORE_HINT, 0, name);
     struct entry *entry;
 
-    (void)state;
     rig_put_versions(&rig, STORE_HINT, 0, 1, 1, &(struct version){.expires_ms = NOW_MS + HOUR_MS});
     entry = store_state_find(rig.store, &key);
     entry->flags = ENTRY_HINT;
@@ -126,13 +122,12 @@ static void test_hints_from_an_older_checkpoint_are_read_once(void **state)
     assert_int_equal(expired_by(NOW_MS + HOUR_MS).count, 1);
 }
 
-static void test_a_short_disk_is_searched_segment_by_segment(void **state)
+static void test_a_short_disk_is_searched_segment_by_segment(void **)
 {
     enum { KEYS = 300 };
     static const uint8_t value[1000];
     unsigned total = 0;
 
-    (void)state;
     for (unsigned key = 0; key < KEYS; key++) {
         rig_put_versions(
             &rig, STORE_OWN, key, 1, 1,
@@ -171,9 +166,8 @@ static unsigned noticed_by(uint64_t wall_ms, uint64_t since)
     return count;
 }
 
-static void test_a_clock_that_is_set_back_brings_new_notices(void **state)
+static void test_a_clock_that_is_set_back_brings_new_notices(void **)
 {
-    (void)state;
     rig_put_versions(&rig, STORE_OWN, 1, 1, 1, &(struct version){.expires_ms = NOW_MS + 1});
     rig_put_versions(&rig, STORE_HINT, 2, 1, 1, &(struct version){.expires_ms = NOW_MS + 1});
     assert_int_equal(noticed_by(NOW_MS, store_next_sequence(rig.store)), 0);
@@ -183,12 +177,11 @@ static void test_a_clock_that_is_set_back_brings_new_notices(void **state)
     assert_int_equal(noticed_by(NOW_MS + 1000, store_next_sequence(rig.store)), 1);
 }
 
-static void test_notices_wait_for_memory_and_give_it_back(void **state)
+static void test_notices_wait_for_memory_and_give_it_back(void **)
 {
     enum { KEYS = 5000 };
     uint64_t since;
 
-    (void)state;
     for (unsigned key = 0; key < KEYS; key++) {
         rig_put_versions(&rig, STORE_OWN, key, 1, 1, &(struct version){.expires_ms = NOW_MS});
         if (key % 100 == 0)

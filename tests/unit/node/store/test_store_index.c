@@ -87,20 +87,18 @@ static void run(uint64_t seed, uint64_t spread, uint64_t scale)
     mem_free(index);
 }
 
-static void test_agrees_with_a_list_in_the_order_of_the_ring(void **state)
+static void test_agrees_with_a_list_in_the_order_of_the_ring(void **)
 {
-    (void)state;
     run(1, 1500, UINT64_MAX / 1500);          /* all over the ring */
     run(2, 1500, 1);                          /* in one home */
     run(3, 3, UINT64_C(1) << 61);             /* on three positions */
     run(4, 1500, (UINT64_C(1) << 52) / 1500); /* in one shard */
 }
 
-static void test_crowded_ends_of_a_shard_hold(void **state)
+static void test_crowded_ends_of_a_shard_hold(void **)
 {
     struct store_index *index = mem_alloc(sizeof(*index));
 
-    (void)state;
     for (uint32_t i = 0; i < 5000; i++) {
         struct entry entry = {
             .position = UINT64_MAX, .fingerprint = i, .segment = 1, .offset = i, .sizes = 8};
@@ -121,12 +119,11 @@ static void test_crowded_ends_of_a_shard_hold(void **state)
 }
 
 /* Clients know the ring's seed, and can search for keys that lie close together. */
-static void test_keys_that_were_chosen_to_crowd_take_no_time(void **state)
+static void test_keys_that_were_chosen_to_crowd_take_no_time(void **)
 {
     struct store_index *index = mem_alloc(sizeof(*index));
     const uint64_t apart = (UINT64_C(1) << 40) / CROWD;
 
-    (void)state;
     for (uint32_t i = 1; i <= CROWD; i++) {
         struct entry entry = {.position = i * apart, .fingerprint = i, .segment = 1, .sizes = 8};
 
@@ -138,14 +135,13 @@ static void test_keys_that_were_chosen_to_crowd_take_no_time(void **state)
     mem_free(index);
 }
 
-static void test_a_crowd_at_the_end_is_loaded_without_moving_it_each_time(void **state)
+static void test_a_crowd_at_the_end_is_loaded_without_moving_it_each_time(void **)
 {
     enum { KEYS = 10000 };
     struct store_index *index = mem_alloc(sizeof(*index));
     uintptr_t last = 0;
     unsigned moves = 0;
 
-    (void)state;
     store_index_reserve(index, INDEX_SHARDS - 1, KEYS, KEYS);
     for (uint32_t i = 0; i < KEYS; i++) {
         const uintptr_t added = (uintptr_t)store_index_add(
@@ -159,13 +155,12 @@ static void test_a_crowd_at_the_end_is_loaded_without_moving_it_each_time(void *
     mem_free(index);
 }
 
-static void test_a_walk_that_removes_entries_misses_none(void **state)
+static void test_a_walk_that_removes_entries_misses_none(void **)
 {
     struct store_index *index = mem_alloc(sizeof(*index));
     struct index_cursor cursor = {0};
     struct prng prng = {.state = 6};
 
-    (void)state;
     for (uint32_t i = 0; i < MODEL; i++) {
         store_index_add(
             index,
@@ -227,21 +222,19 @@ static void grow(uint64_t seed, unsigned part, bool reserved)
     mem_free(index);
 }
 
-static void test_every_entry_moves_to_larger_tables(void **state)
+static void test_every_entry_moves_to_larger_tables(void **)
 {
-    (void)state;
     grow(1, 1, false);
     grow(2, 4, false);
     grow(3, 1, true);
     grow(4, 2, true);
 }
 
-static void test_a_key_costs_at_most_59_bytes(void **state)
+static void test_a_key_costs_at_most_59_bytes(void **)
 {
     struct store_index *index = mem_alloc(sizeof(*index));
     struct prng prng = {.state = 5};
 
-    (void)state;
     for (uint32_t i = 1; i <= 500000; i++) {
         store_index_add(index, &(struct entry){.position = prng_next(&prng), .sizes = 48});
         if (i >= 150000 && i % 10000 == 0)
@@ -263,11 +256,10 @@ static uint64_t memory_of(const struct store_index *index)
     return bytes;
 }
 
-static void test_replacing_keys_takes_no_more_memory(void **state)
+static void test_replacing_keys_takes_no_more_memory(void **)
 {
     static const uint64_t sizes[] = {50000, 66000, 80000, 90000, 200000};
 
-    (void)state;
     for (const uint64_t *keys = sizes; keys < sizes + ARRAY_SIZE(sizes); keys++) {
         struct store_index *index = mem_alloc(sizeof(*index));
         struct prng newest = {.state = 1}, oldest = newest;
@@ -284,22 +276,20 @@ static void test_replacing_keys_takes_no_more_memory(void **state)
     }
 }
 
-static void test_fingerprints_differ_between_stores(void **state)
+static void test_fingerprints_differ_between_stores(void **)
 {
     struct bytes bucket = bytes_of_string("b"), key = bytes_of_string("k");
 
-    (void)state;
     assert_int_not_equal(store_index_fingerprint(1, bucket, key),
                          store_index_fingerprint(2, bucket, key));
     assert_int_not_equal(store_index_fingerprint(1, bucket, key),
                          store_index_fingerprint(1, key, bucket));
 }
 
-static void test_a_crowded_shard_maps_memory_for_its_own_keys_only(void **state)
+static void test_a_crowded_shard_maps_memory_for_its_own_keys_only(void **)
 {
     enum { KEYS = 70000 };
 
-    (void)state;
     for (unsigned loaded = 0; loaded < 2; loaded++) {
         struct store_index *index = mem_alloc(sizeof(*index));
         struct prng prng = {.state = 1};

@@ -29,9 +29,8 @@ static struct {
     uint64_t turn_max;     /* the most that compaction has read and copied in a turn under load */
 } world;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.options.checkpoint_bytes = 0;
     rig.options.memory_bytes = UINT64_C(4) * MIB;
@@ -41,9 +40,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rig_fini(&rig);
     return 0;
 }
@@ -159,9 +157,8 @@ static void switch_on(void)
     store_set_limits(rig.store, &options);
 }
 
-static void test_an_old_store_is_reordered_once(void **state)
+static void test_an_old_store_is_reordered_once(void **)
 {
-    (void)state;
     rig.options.reorder = false;
     rig_open(&rig);
     load();
@@ -187,9 +184,8 @@ static void test_an_old_store_is_reordered_once(void **state)
 }
 
 /* The puts end after a third of the third segment. */
-static void test_copies_do_not_join_the_last_puts_and_are_not_copied_again(void **state)
+static void test_copies_do_not_join_the_last_puts_and_are_not_copied_again(void **)
 {
-    (void)state;
     rig.options.memory.buffer = SEGMENT / 2;
     rig_open(&rig);
     run(88, 100, VALUE);
@@ -225,9 +221,8 @@ static void test_pauses_between_bursts_do_not_copy_the_same_records_again(void *
     }
 }
 
-static void test_a_small_buffer_does_not_make_more_runs_than_the_cache_can_follow(void **state)
+static void test_a_small_buffer_does_not_make_more_runs_than_the_cache_can_follow(void **)
 {
-    (void)state;
     rig.options.memory.buffer = MIB / 8;
     rig_open(&rig);
     load();
@@ -236,13 +231,12 @@ static void test_a_small_buffer_does_not_make_more_runs_than_the_cache_can_follo
 }
 
 /* The oldest segment stays, so the removals must be copied. */
-static void test_removed_keys_stay_removed(void **state)
+static void test_removed_keys_stay_removed(void **)
 {
     enum { LARGE = 40000, OLD_KEYS = SEGMENT / LARGE };
     struct merkle_item item;
     uint64_t write;
 
-    (void)state;
     rig.options.checkpoint_bytes = UINT64_MAX;
     rig_open(&rig);
     run(OLD_KEYS + 2, 1, LARGE);
@@ -257,9 +251,8 @@ static void test_removed_keys_stay_removed(void **state)
     assert_int_equal(rig_status(&rig).keys, world.keys - 1);
 }
 
-static void test_a_store_that_fits_is_not_rewritten(void **state)
+static void test_a_store_that_fits_is_not_rewritten(void **)
 {
-    (void)state;
     rig.options.memory_bytes = UINT64_C(20) * MIB;
     rig_open(&rig);
     load();
@@ -268,11 +261,10 @@ static void test_a_store_that_fits_is_not_rewritten(void **state)
     assert_int_equal(rig_status(&rig).scattered_bytes + rig_status(&rig).ring_reads, 0);
 }
 
-static void test_large_records_and_those_of_a_refill_are_not_rewritten(void **state)
+static void test_large_records_and_those_of_a_refill_are_not_rewritten(void **)
 {
     enum { PORTION = 1024 };
 
-    (void)state;
     rig_open(&rig);
     /* The sender answers with the cached records of a portion first. */
     for (unsigned i = 0; i < KEYS; i++) {
@@ -289,11 +281,10 @@ static void test_large_records_and_those_of_a_refill_are_not_rewritten(void **st
     assert_int_equal(rig_status(&rig).scattered_bytes, 0);
 }
 
-static void test_it_keeps_ahead_of_a_steady_load_in_small_steps(void **state)
+static void test_it_keeps_ahead_of_a_steady_load_in_small_steps(void **)
 {
     struct store_status status;
 
-    (void)state;
     rig.options.memory.buffer = SEGMENT / 2;
     rig_open(&rig);
     run(20000, 2, VALUE);
@@ -306,9 +297,8 @@ static void test_it_keeps_ahead_of_a_steady_load_in_small_steps(void **state)
 }
 
 /* Its copies would be mixed with so many puts that they would have to be reordered again. */
-static void test_it_waits_while_it_cannot_keep_ahead_of_the_puts(void **state)
+static void test_it_waits_while_it_cannot_keep_ahead_of_the_puts(void **)
 {
-    (void)state;
     world.turns_per_ms = 1;
     rig_open(&rig);
     run(8000, 4, VALUE);
@@ -317,9 +307,8 @@ static void test_it_waits_while_it_cannot_keep_ahead_of_the_puts(void **state)
     assert_reads(1, world.keys / 20);
 }
 
-static void test_it_waits_for_free_space(void **state)
+static void test_it_waits_for_free_space(void **)
 {
-    (void)state;
     rig.options.disk_free_min = UINT64_C(100) * MIB;
     rig_open(&rig);
     store_set_space(rig.store, UINT64_C(135) * MIB, UINT64_C(200) * MIB);
@@ -333,11 +322,10 @@ static void test_it_waits_for_free_space(void **state)
     assert_int_equal(rig_status(&rig).scattered_bytes, 0);
 }
 
-static void test_a_store_that_has_handed_over_a_quarter_shrinks(void **state)
+static void test_a_store_that_has_handed_over_a_quarter_shrinks(void **)
 {
     struct merkle_item item;
 
-    (void)state;
     rig.options.memory_bytes = 0;
     rig_open(&rig);
     load();
@@ -370,9 +358,8 @@ static uint64_t scrub_for(uint64_t ms)
     return rig.log_bytes_read - before;
 }
 
-static void test_the_scrub_ends_a_pass_in_every_week_whatever_the_restarts(void **state)
+static void test_the_scrub_ends_a_pass_in_every_week_whatever_the_restarts(void **)
 {
-    (void)state;
     rig.options.memory_bytes = 0;
     rig.options.segment_bytes = MIB / 2;
     rig_open(&rig);
@@ -388,11 +375,10 @@ static void test_the_scrub_ends_a_pass_in_every_week_whatever_the_restarts(void 
 }
 
 /* Damage may have happened anywhere while the node was down. */
-static void test_a_whole_pass_follows_the_one_that_a_start_has_resumed(void **state)
+static void test_a_whole_pass_follows_the_one_that_a_start_has_resumed(void **)
 {
     uint64_t log_bytes, left;
 
-    (void)state;
     rig.options.memory_bytes = 0;
     rig_open(&rig);
     load();

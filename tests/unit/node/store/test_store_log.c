@@ -28,7 +28,7 @@ static struct log_record sample(void)
     };
 }
 
-static void test_a_record_has_the_documented_bytes(void **state)
+static void test_a_record_has_the_documented_bytes(void **)
 {
     static const uint8_t expected[] = {
         0x55, 0x44, 0x33, 0x22, 0x11, 0,    0,    0,    /* sequence */
@@ -44,7 +44,6 @@ static void test_a_record_has_the_documented_bytes(void **state)
     struct buffer buffer = {0};
     struct log_record record = sample();
 
-    (void)state;
     log_append_record(&buffer, location, &record);
     assert_int_equal(buffer.size, 8 + sizeof(expected));
     assert_int_equal(buffer.size, log_record_size(&record.record));
@@ -52,12 +51,11 @@ static void test_a_record_has_the_documented_bytes(void **state)
     buffer_fini(&buffer);
 }
 
-static void test_a_record_comes_back_whole(void **state)
+static void test_a_record_comes_back_whole(void **)
 {
     struct buffer buffer = {0};
     struct log_record record = sample(), decoded;
 
-    (void)state;
     log_append_record(&buffer, location, &record);
     assert_int_equal(log_decode_record(location, buffer_bytes(&buffer), &decoded), 0);
     assert_int_equal(decoded.kind, record.kind);
@@ -75,13 +73,12 @@ static void test_a_record_comes_back_whole(void **state)
     buffer_fini(&buffer);
 }
 
-static void test_no_flipped_bit_passes_but_in_the_padding(void **state)
+static void test_no_flipped_bit_passes_but_in_the_padding(void **)
 {
     struct buffer buffer = {0};
     struct log_record record = sample(), decoded;
     unsigned passed = 0;
 
-    (void)state;
     log_append_record(&buffer, location, &record);
     for (size_t bit = 0; bit < buffer.size * 8; bit++) {
         buffer.data[bit / 8] ^= (uint8_t)(1 << (bit % 8));
@@ -92,13 +89,12 @@ static void test_no_flipped_bit_passes_but_in_the_padding(void **state)
     buffer_fini(&buffer);
 }
 
-static void test_a_record_is_valid_in_one_place_only(void **state)
+static void test_a_record_is_valid_in_one_place_only(void **)
 {
     struct buffer buffer = {0};
     struct log_record record = sample(), decoded;
     struct log_location elsewhere = location;
 
-    (void)state;
     log_append_record(&buffer, location, &record);
     elsewhere.offset += 8;
     assert_int_equal(log_decode_record(elsewhere, buffer_bytes(&buffer), &decoded), LOG_E_DAMAGED);
@@ -113,7 +109,7 @@ static void test_a_record_is_valid_in_one_place_only(void **state)
     buffer_fini(&buffer);
 }
 
-static void test_a_chunk_has_the_documented_bytes_and_no_flipped_bit_passes(void **state)
+static void test_a_chunk_has_the_documented_bytes_and_no_flipped_bit_passes(void **)
 {
     static const uint8_t expected[] = {
         9, 0, 0, 0, 0, 0, 0, 0, 2,  0, 0, 0, 0, 0, 0, 0, /* number, synced segment */
@@ -128,7 +124,6 @@ static void test_a_chunk_has_the_documented_bytes_and_no_flipped_bit_passes(void
     struct log_chunk decoded;
     uint8_t bytes[LOG_CHUNK_SIZE];
 
-    (void)state;
     log_encode_chunk(bytes, location, &chunk);
     assert_memory_equal(bytes, "ShL1", 4);
     assert_memory_equal(bytes + 8, expected, sizeof(expected));
@@ -145,13 +140,12 @@ static void test_a_chunk_has_the_documented_bytes_and_no_flipped_bit_passes(void
 }
 
 /* Of a file that is used again: told from damage by its own number, which is in its checksum. */
-static void test_a_chunk_of_an_earlier_segment_is_known(void **state)
+static void test_a_chunk_of_an_earlier_segment_is_known(void **)
 {
     struct log_chunk chunk = {.number = 9}, decoded;
     struct log_location later = location;
     uint8_t bytes[LOG_CHUNK_SIZE];
 
-    (void)state;
     log_encode_chunk(bytes, location, &chunk);
     assert_false(log_chunk_is_stale(location, bytes_of(bytes, sizeof(bytes))));
     later.segment++;
@@ -168,12 +162,11 @@ static void test_a_chunk_of_an_earlier_segment_is_known(void **state)
     assert_false(log_chunk_is_stale(later, bytes_of(bytes, sizeof(bytes))));
 }
 
-static void test_sizes_beyond_the_limits_are_damage(void **state)
+static void test_sizes_beyond_the_limits_are_damage(void **)
 {
     uint8_t bytes[LOG_RECORD_SIZE] = {0};
     struct log_record record;
 
-    (void)state;
     assert_int_equal(log_measure_record(bytes_of(bytes, sizeof(bytes)), &record), 0);
     assert_int_equal(record.size, LOG_RECORD_SIZE);
     bytes[41] = 5; /* a key of 1280 bytes: only a register, which has no bucket, may have it */
@@ -240,11 +233,10 @@ static void tell(struct bytes log, size_t piece, struct buffer *told)
     store_scan_fini(&scan);
 }
 
-static void test_a_scan_says_the_same_however_it_is_fed(void **state)
+static void test_a_scan_says_the_same_however_it_is_fed(void **)
 {
     struct buffer log = {0}, whole = {0}, pieces = {0};
 
-    (void)state;
     write_log(&log, 3);
     buffer_reserve(&log, 100);
     memset(log.data + log.size, 0, 100);
@@ -289,12 +281,11 @@ static uint64_t sound_end(struct bytes log, size_t size, unsigned *ret_records)
     return end;
 }
 
-static void test_a_scan_finds_every_whole_record_of_a_cut_log(void **state)
+static void test_a_scan_finds_every_whole_record_of_a_cut_log(void **)
 {
     struct buffer log = {0};
     size_t record, chunk;
 
-    (void)state;
     write_log(&log, 3);
     chunk = log.size / 3;
     record = (chunk - LOG_CHUNK_SIZE) / 2;

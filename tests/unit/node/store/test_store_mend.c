@@ -67,9 +67,8 @@ static void open_harmed(bool checkpoints, enum harm harm)
     assert_int_equal(rig_status(&rig).from_checkpoint, checkpoints);
 }
 
-static void note_lost(void *context, uint64_t position)
+static void note_lost(void *, uint64_t position)
 {
-    (void)context;
     lost_count++;
     lost_position = position;
 }
@@ -146,9 +145,8 @@ static bool crash_while_forgiving(bool checkpoints, enum harm harm, unsigned ste
     return died;
 }
 
-static void test_forgiven_damage_ends_wherever_the_node_crashes(void **state)
+static void test_forgiven_damage_ends_wherever_the_node_crashes(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < 4 * HARMS; i++) {
         unsigned step = 1;
 
@@ -159,9 +157,8 @@ static void test_forgiven_damage_ends_wherever_the_node_crashes(void **state)
     }
 }
 
-static void test_lost_keys_wait_for_forgiveness(void **state)
+static void test_lost_keys_wait_for_forgiveness(void **)
 {
-    (void)state;
     for (enum harm harm = HARM_HEADER; harm < HARMS; harm++) {
         open_harmed(false, harm);
         fetch_from_peers();
@@ -171,9 +168,8 @@ static void test_lost_keys_wait_for_forgiveness(void **state)
     }
 }
 
-static void test_a_damaged_value_needs_no_forgiveness(void **state)
+static void test_a_damaged_value_needs_no_forgiveness(void **)
 {
-    (void)state;
     open_harmed(false, HARM_VALUE);
     assert_true(rig_status(&rig).corrupt_bytes > 0);
     fetch_from_peers();
@@ -181,9 +177,8 @@ static void test_a_damaged_value_needs_no_forgiveness(void **state)
     assert_whole();
 }
 
-static void test_one_wrong_byte_in_a_header_costs_only_its_record(void **state)
+static void test_one_wrong_byte_in_a_header_costs_only_its_record(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < 2 * (LOG_RECORD_SIZE + 4); i++) {
         init(i % 2);
         rig_stop(&rig);
@@ -203,9 +198,8 @@ static void test_one_wrong_byte_in_a_header_costs_only_its_record(void **state)
     }
 }
 
-static void test_records_of_a_missing_file_differ_before_any_read(void **state)
+static void test_records_of_a_missing_file_differ_before_any_read(void **)
 {
-    (void)state;
     for (enum harm harm = HARM_CUT; harm <= HARM_MISSING; harm++) {
         open_harmed(true, harm);
         assert_int_equal(rig_status(&rig).unreadable, harm == HARM_CUT ? 5 : 6);
@@ -213,11 +207,10 @@ static void test_records_of_a_missing_file_differ_before_any_read(void **state)
     }
 }
 
-static void test_a_key_that_no_peer_has_is_reported_before_its_segment_goes(void **state)
+static void test_a_key_that_no_peer_has_is_reported_before_its_segment_goes(void **)
 {
     uint64_t position;
 
-    (void)state;
     open_harmed(true, HARM_HEADER);
     position = entry_of(HIT)->position;
     assert_fine(rig_check(&rig));
@@ -241,9 +234,8 @@ static void test_a_key_that_no_peer_has_is_reported_before_its_segment_goes(void
 }
 
 /* Segment 1 is mostly live, and holds the record that the removal hid. */
-static void test_a_damaged_removal_brings_nothing_back(void **state)
+static void test_a_damaged_removal_brings_nothing_back(void **)
 {
-    (void)state;
     for (unsigned run = 0; run < 4; run++) {
         uint64_t segment, offset;
 
@@ -262,11 +254,10 @@ static void test_a_damaged_removal_brings_nothing_back(void **state)
     }
 }
 
-static void test_the_scrub_finds_damage_that_nobody_reads(void **state)
+static void test_the_scrub_finds_damage_that_nobody_reads(void **)
 {
     static const unsigned unreadable[] = {[HARM_VALUE] = 1, [HARM_HEADER] = 1, [HARM_CUT] = 5};
 
-    (void)state;
     for (enum harm harm = HARM_VALUE; harm <= HARM_CUT; harm++) {
         init(true);
         rig_scrub(&rig, 100);
@@ -281,9 +272,8 @@ static void test_the_scrub_finds_damage_that_nobody_reads(void **state)
     }
 }
 
-static void test_damage_in_the_open_segment_costs_one_key_at_most(void **state)
+static void test_damage_in_the_open_segment_costs_one_key_at_most(void **)
 {
-    (void)state;
     for (uint64_t byte = 0; byte < 400; byte += 7) {
         init(true);
         assert_int_equal(rig_put(&rig, STORE_OWN, 0, SEGMENT / 2), 0);
@@ -299,9 +289,8 @@ static void test_damage_in_the_open_segment_costs_one_key_at_most(void **state)
     }
 }
 
-static void test_the_scrub_corrects_a_hash(void **state)
+static void test_the_scrub_corrects_a_hash(void **)
 {
-    (void)state;
     for (unsigned in_sum = 0; in_sum < 2; in_sum++) {
         init(true);
         entry_of(HIT)->hash ^= 4;
@@ -313,9 +302,8 @@ static void test_the_scrub_corrects_a_hash(void **state)
     }
 }
 
-static void test_the_scrub_reads_a_whole_log_once_and_rests(void **state)
+static void test_the_scrub_reads_a_whole_log_once_and_rests(void **)
 {
-    (void)state;
     init(false);
     rig.log_bytes_read = 0;
     rig_scrub(&rig, 50);
@@ -330,9 +318,8 @@ static void test_the_scrub_reads_a_whole_log_once_and_rests(void **state)
     assert_whole();
 }
 
-static void test_refusals_writes_and_compaction_are_no_damage_to_the_scrub(void **state)
+static void test_refusals_writes_and_compaction_are_no_damage_to_the_scrub(void **)
 {
-    (void)state;
     init(true);
     rig.fail_read = rig.reads + 2;
     rig_scrub(&rig, 100);
@@ -353,9 +340,8 @@ static void test_refusals_writes_and_compaction_are_no_damage_to_the_scrub(void 
 }
 
 /* The lost record may be a tombstone, which the owners then purge. */
-static void test_a_lost_record_brings_no_older_one_back(void **state)
+static void test_a_lost_record_brings_no_older_one_back(void **)
 {
-    (void)state;
     for (unsigned run = 0; run < 2; run++) {
         const enum store_space space = run ? STORE_HINT : STORE_OWN;
         char name[16];

@@ -69,21 +69,19 @@ static void grow_and_shrink(bool dense)
     names_fini(&names);
 }
 
-static void test_keys_stay_in_order_while_the_set_grows_and_shrinks(void **state)
+static void test_keys_stay_in_order_while_the_set_grows_and_shrinks(void **)
 {
-    (void)state;
     grow_and_shrink(false);
     grow_and_shrink(true);
 }
 
-static void test_keys_that_come_together_find_their_places(void **state)
+static void test_keys_that_come_together_find_their_places(void **)
 {
     static uint8_t rooms[NAMES_TOGETHER][KEY_SIZE_MAX];
     struct prng prng = {.state = 1};
     struct names names = {0};
     bool has[KEYS] = {0};
 
-    (void)state;
     for (unsigned round = 0; round < KEYS / 8; round++) {
         struct bytes keys[NAMES_TOGETHER];
 
@@ -110,12 +108,11 @@ static void assert_next_live(const struct names *names, bool reverse, unsigned n
     assert_true(bytes_equal(key, key_of(number, room)));
 }
 
-static void test_a_run_of_deleted_keys_is_skipped_up_to_a_live_one(void **state)
+static void test_a_run_of_deleted_keys_is_skipped_up_to_a_live_one(void **)
 {
     struct names names = {0};
     uint8_t room[KEY_SIZE_MAX];
 
-    (void)state;
     for (unsigned number = 0; number < KEYS; number += 2)
         names_append(&names, key_of(number, room), number != 3000);
     for (unsigned number = 1; number < KEYS; number += 2) /* this splits the leaves */

@@ -24,11 +24,10 @@ static uint64_t budget_after(uint64_t put_bytes, bool loaded)
     return rig.store->compaction.budget;
 }
 
-static void test_a_burst_of_puts_is_made_up_for_over_several_turns(void **state)
+static void test_a_burst_of_puts_is_made_up_for_over_several_turns(void **)
 {
     uint64_t at_once, spread;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     at_once = budget_after(BURST, false);

@@ -13,17 +13,15 @@ enum { SEGMENT = 1 << 20, NOW_MS = 1000000, HOUR_MS = 3600000, CHUNK = 1000 };
 
 static struct rig rig;
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig_open(&rig);
     return 0;
 }
 
-static int finish(void **state)
+static int finish(void **)
 {
-    (void)state;
     rig_fini(&rig);
     return 0;
 }
@@ -62,12 +60,11 @@ static void assert_waiting(uint64_t wall_ms, unsigned dead, unsigned erased, uns
     assert_int_equal(rig.reads, reads);
 }
 
-static void test_the_index_knows_what_waits(void **state)
+static void test_the_index_knows_what_waits(void **)
 {
     static const uint8_t large[SEGMENT / 8];
     const uint64_t before = mark();
 
-    (void)state;
     rig_put_versions(&rig, STORE_OWN, 0, 1, 1, &(struct version){0});
     rig_put_versions(&rig, STORE_OWN, 1, 2, 1, &(struct version){0});
     rig_put_versions(&rig, STORE_OWN, 2, 2, 1,
@@ -103,14 +100,13 @@ static void rest(uint64_t wall_ms)
     }
 }
 
-static void test_erased_keys_leave_memory_and_disk(void **state)
+static void test_erased_keys_leave_memory_and_disk(void **)
 {
     enum { KEYS = 100000 };
     const uint64_t empty = store_memory(rig.store);
     uint64_t full, disk = 0;
     unsigned writes;
 
-    (void)state;
     for (unsigned key = 0; key < KEYS; key++)
         rig_put_versions(&rig, STORE_OWN, key, 1, 1,
                          &(struct version){.expires_ms = key % 4 ? HOUR_MS : NOW_MS});
@@ -134,9 +130,8 @@ static void test_erased_keys_leave_memory_and_disk(void **state)
     assert_int_equal(rig.writes, writes);
 }
 
-static void test_cold_data_does_not_keep_removals_for_ever(void **state)
+static void test_cold_data_does_not_keep_removals_for_ever(void **)
 {
-    (void)state;
     rig_fini(&rig);
     rig_init(&rig, 4096);
     rig_open(&rig);
@@ -156,11 +151,10 @@ static bool holds(uint64_t since)
     return bytes_equal(buffer_bytes(&shards), bytes_of("\0", 2));
 }
 
-static void test_hints_and_dropped_keys_count_as_held(void **state)
+static void test_hints_and_dropped_keys_count_as_held(void **)
 {
     uint64_t since;
 
-    (void)state;
     assert_int_equal(rig_put(&rig, STORE_HINT, 0, 10), 0);
     since = mark();
     assert_true(holds(since));
@@ -191,9 +185,8 @@ static unsigned write_chunks(unsigned chunks_per_sync)
     return buffers;
 }
 
-static void test_the_buffers_of_a_slow_sync_do_not_stay(void **state)
+static void test_the_buffers_of_a_slow_sync_do_not_stay(void **)
 {
-    (void)state;
     assert_true(write_chunks(200) >= 200);
     rest(NOW_MS);
     assert_in_range(write_chunks(5), 5, 10);

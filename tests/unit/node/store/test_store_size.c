@@ -21,9 +21,8 @@ static void start(uint64_t segment_bytes)
     rig_open(&rig);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rig_fini(&rig);
     return 0;
 }
@@ -69,26 +68,23 @@ static void stop_with_many_long_hints(unsigned crowd_bits)
     rig_stop(&rig);
 }
 
-static void test_a_checkpoint_holds_many_hints_for_long_keys(void **state)
+static void test_a_checkpoint_holds_many_hints_for_long_keys(void **)
 {
-    (void)state;
     stop_with_many_long_hints(0);
     assert_int_equal(rig_status(&rig).checkpoints, 1);
 }
 
-static void test_a_shard_that_fits_no_record_costs_the_checkpoint_only(void **state)
+static void test_a_shard_that_fits_no_record_costs_the_checkpoint_only(void **)
 {
-    (void)state;
     stop_with_many_long_hints(INDEX_SHARD_BITS);
     assert_int_equal(rig_status(&rig).checkpoints, 0);
     assert_false(rig_status(&rig).failed);
 }
 
-static void test_a_put_writes_no_more_as_segments_become_many(void **state)
+static void test_a_put_writes_no_more_as_segments_become_many(void **)
 {
     enum { KEYS = 2000 };
 
-    (void)state;
     start(4 * KIB);
     for (unsigned key = 0; key < KEYS; key++) {
         assert_int_equal(put(key, KIB), 0);
@@ -117,9 +113,8 @@ static uint64_t overwrite(unsigned keys, size_t size, unsigned per_turn, unsigne
     return largest * 100 / rig_status(&rig).live_bytes;
 }
 
-static void test_compaction_and_checkpoints_keep_up_though_syncs_are_rare(void **state)
+static void test_compaction_and_checkpoints_keep_up_though_syncs_are_rare(void **)
 {
-    (void)state;
     start(64 * KIB);
     assert_in_range(overwrite(1000, 4 * KIB, 10, 80), 100, 300);
     assert_true(rig_status(&rig).checkpoints >= 8);
@@ -127,36 +122,32 @@ static void test_compaction_and_checkpoints_keep_up_though_syncs_are_rare(void *
     assert_int_equal(rig_status(&rig).keys, 1000);
 }
 
-static void test_compaction_keeps_up_though_turns_are_large(void **state)
+static void test_compaction_keeps_up_though_turns_are_large(void **)
 {
-    (void)state;
     start(MIB);
     assert_in_range(overwrite(200, 64 * KIB, 8, 8), 100, 300);
 }
 
-static void test_compaction_keeps_up_though_much_is_unsynced(void **state)
+static void test_compaction_keeps_up_though_much_is_unsynced(void **)
 {
-    (void)state;
     start(64 * KIB);
     rig.options.unsynced_bytes_max = 256 * KIB;
     restart();
     assert_in_range(overwrite(1000, 4 * KIB, 40, 40), 100, 400);
 }
 
-static void test_paced_compaction_keeps_up_though_turns_are_small(void **state)
+static void test_paced_compaction_keeps_up_though_turns_are_small(void **)
 {
-    (void)state;
     start(256 * KIB);
     store_turn_begin(rig.store, rig.now_ms, true);
     assert_in_range(overwrite(4000, KIB, 1, 50), 100, 250);
 }
 
-static void test_compaction_in_little_memory_copies_a_segment_in_parts(void **state)
+static void test_compaction_in_little_memory_copies_a_segment_in_parts(void **)
 {
     enum { KEYS = 3000, LIMIT = 256 * KIB };
     size_t most = 0;
 
-    (void)state;
     start(8 * MIB);
     store_limit_memory(rig.store, (struct store_memory_limits){.buffer = LIMIT});
     for (unsigned i = 0; i < 4 * KEYS; i++) /* every fourth record stays */
@@ -185,9 +176,8 @@ static uint64_t turns_under_load(unsigned turns, unsigned ms_each)
     return rig.log_bytes_read - before;
 }
 
-static void test_compaction_yields_to_requests_unless_the_disk_is_full(void **state)
+static void test_compaction_yields_to_requests_unless_the_disk_is_full(void **)
 {
-    (void)state;
     start(4 * MIB);
     for (unsigned i = 0; i < 5000; i++)
         assert_int_equal(put(i % 100, KIB), 0);
@@ -201,11 +191,10 @@ static void test_compaction_yields_to_requests_unless_the_disk_is_full(void **st
     assert_int_equal(turns_under_load(8, 0), MIB);
 }
 
-static void test_compaction_skips_large_dead_values_and_keeps_all_others(void **state)
+static void test_compaction_skips_large_dead_values_and_keeps_all_others(void **)
 {
     enum { KEYS = 40, LARGE = 60 * KIB };
 
-    (void)state;
     start(4 * MIB);
     for (unsigned key = 0; key < KEYS; key++) {
         assert_int_equal(rig_put(&rig, STORE_OWN, key, key % 8 ? 100 + key : LARGE + key), 0);
@@ -247,9 +236,8 @@ static void test_the_pace_of_compaction_rises_with_the_segments_that_are_due(voi
     assert_in_range(paced_reads(3), 1500 * KIB, 1700 * KIB);
 }
 
-static void test_compaction_comes_to_rest_on_a_nearly_full_disk(void **state)
+static void test_compaction_comes_to_rest_on_a_nearly_full_disk(void **)
 {
-    (void)state;
     start(64 * KIB);
     for (unsigned key = 0; key < 35; key++)
         assert_int_equal(put(key, 8 * KIB), 0); /* seven fit: an eighth stays unused */

@@ -123,12 +123,11 @@ static void flip_some_bytes(struct world *world)
         rig_flip_two(&world->rig, file->id, prng_below(&world->prng, file->seen.size - 2));
 }
 
-static void test_a_start_has_every_key_and_every_mark_after_any_crash(void **state)
+static void test_a_start_has_every_key_and_every_mark_after_any_crash(void **)
 {
     static struct world world;
     unsigned loaded = 0;
 
-    (void)state;
     for (unsigned seed = 1; seed <= RUNS / 4; seed++) {
         world_init(&world, seed);
         for (unsigned start = 0; start < 4; start++) {
@@ -145,12 +144,11 @@ static void test_a_start_has_every_key_and_every_mark_after_any_crash(void **sta
     assert_in_range(loaded, RUNS / 2, RUNS);
 }
 
-static void test_damage_leaves_the_set_right_or_empty(void **state)
+static void test_damage_leaves_the_set_right_or_empty(void **)
 {
     static struct world world;
     unsigned whole = 0;
 
-    (void)state;
     for (unsigned seed = 1; seed <= RUNS; seed++) {
         world_init(&world, seed);
         work(&world, 60 + seed % 60);
@@ -169,11 +167,10 @@ static void test_damage_leaves_the_set_right_or_empty(void **state)
     assert_in_range(whole, 1, RUNS - 1);
 }
 
-static void test_a_set_that_the_checkpoint_lacks_is_not_whole_until_it_is_saved(void **state)
+static void test_a_set_that_the_checkpoint_lacks_is_not_whole_until_it_is_saved(void **)
 {
     static struct world world;
 
-    (void)state;
     world_init(&world, 1);
     world.set.whole = false;
     work(&world, 100);
@@ -194,12 +191,11 @@ static void test_a_set_that_the_checkpoint_lacks_is_not_whole_until_it_is_saved(
     world_fini(&world);
 }
 
-static void test_a_pass_over_the_log_has_all_that_it_claims(void **state)
+static void test_a_pass_over_the_log_has_all_that_it_claims(void **)
 {
     static struct world world;
     unsigned claimed = 0;
 
-    (void)state;
     for (unsigned seed = 1; seed <= RUNS / 4; seed++) {
         world_init(&world, seed);
         work(&world, 150);

@@ -34,11 +34,10 @@ static void work(void)
     }
 }
 
-static void test_any_write_may_find_no_space_for_a_while(void **state)
+static void test_any_write_may_find_no_space_for_a_while(void **)
 {
     bool stalled = true;
 
-    (void)state;
     for (unsigned run = 0; stalled; run++) {
         const unsigned crash = run % (RIG_CRASHES + 1);
 
@@ -64,11 +63,10 @@ static void test_any_write_may_find_no_space_for_a_while(void **state)
     }
 }
 
-static void test_a_stalled_store_shows_only_what_is_written(void **state)
+static void test_a_stalled_store_shows_only_what_is_written(void **)
 {
     uint32_t version;
 
-    (void)state;
     start(1);
     rig.fail_write = 2;
     work();
@@ -82,12 +80,11 @@ static void test_a_stalled_store_shows_only_what_is_written(void **state)
 }
 
 /* Each key but the first three is written once, so only compaction moves it afterwards. */
-static void test_a_stalled_store_shows_the_records_that_compaction_was_copying(void **state)
+static void test_a_stalled_store_shows_the_records_that_compaction_was_copying(void **)
 {
     bool stalled = true;
     uint32_t version;
 
-    (void)state;
     for (unsigned write = 2 * KEYS; stalled; write++) {
         start(1);
         rig.fail_write = write;
@@ -100,12 +97,11 @@ static void test_a_stalled_store_shows_the_records_that_compaction_was_copying(v
     }
 }
 
-static void test_a_setting_moves_all_limits_but_the_reserve(void **state)
+static void test_a_setting_moves_all_limits_but_the_reserve(void **)
 {
     struct store_options options = {
         .unsynced_bytes_max = DISK, .hint_bytes_max = DISK, .disk_free_min = 40 * SEGMENT};
 
-    (void)state;
     start(1);
     store_set_limits(rig.store, &options);
     store_set_space(rig.store, 50 * SEGMENT, DISK);
@@ -125,9 +121,8 @@ static void test_a_setting_moves_all_limits_but_the_reserve(void **state)
     rig_fini(&rig);
 }
 
-static void test_the_reserve_is_for_all_loops(void **state)
+static void test_the_reserve_is_for_all_loops(void **)
 {
-    (void)state;
     start(8);
     store_set_space(rig.store, 11 * SEGMENT, DISK);
     assert_int_equal(store_space_limit(rig.store), SPACE_LIMIT_NONE);
@@ -136,9 +131,8 @@ static void test_the_reserve_is_for_all_loops(void **state)
     rig_fini(&rig);
 }
 
-static void test_compaction_copies_no_more_than_its_share_of_the_space(void **state)
+static void test_compaction_copies_no_more_than_its_share_of_the_space(void **)
 {
-    (void)state;
     start(8);
     for (unsigned i = 0; i < 4; i++)
         assert_int_equal(rig_put(&rig, STORE_OWN, MIN(i, 1U), 1000), 0);
@@ -152,9 +146,8 @@ static void test_compaction_copies_no_more_than_its_share_of_the_space(void **st
     rig_fini(&rig);
 }
 
-static void test_deletes_give_back_the_space_of_the_open_segment(void **state)
+static void test_deletes_give_back_the_space_of_the_open_segment(void **)
 {
-    (void)state;
     start(1);
     assert_int_equal(rig_put(&rig, STORE_OWN, 0, 3000), 0);
     assert_int_equal(rig_erase(&rig, STORE_OWN, 0), 0);
@@ -167,12 +160,11 @@ static void test_deletes_give_back_the_space_of_the_open_segment(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_store_that_refuses_puts_compacts_for_a_few_percent(void **state)
+static void test_a_store_that_refuses_puts_compacts_for_a_few_percent(void **)
 {
     enum { LARGE = 1 << 16, RECORDS = 30 };
     uint64_t compactions;
 
-    (void)state;
     rig_init(&rig, LARGE);
     rig.key_count = 2 * RECORDS;
     rig_open(&rig);
@@ -193,9 +185,8 @@ static void test_a_store_that_refuses_puts_compacts_for_a_few_percent(void **sta
     rig_fini(&rig);
 }
 
-static void test_copies_count_before_the_disk_is_measured_again(void **state)
+static void test_copies_count_before_the_disk_is_measured_again(void **)
 {
-    (void)state;
     start(1);
     store_set_space(rig.store, DISK / 8 + 1000, DISK);
     assert_true(store_may_copy(rig.store));
@@ -217,11 +208,10 @@ static void assert_rewriting(bool allowed)
         allowed);
 }
 
-static void test_rewrites_wait_for_the_compaction_once_they_have_used_a_segment(void **state)
+static void test_rewrites_wait_for_the_compaction_once_they_have_used_a_segment(void **)
 {
     enum { RESERVE = 4 * SEGMENT };
 
-    (void)state;
     start(1);
     for (unsigned i = 0; i < 4; i++)
         assert_int_equal(rig_put(&rig, STORE_OWN, MIN(i, 1U), 1000), 0);
@@ -239,12 +229,11 @@ static void test_rewrites_wait_for_the_compaction_once_they_have_used_a_segment(
     rig_fini(&rig);
 }
 
-static void test_a_large_compaction_leaves_most_free_space_to_other_writes(void **state)
+static void test_a_large_compaction_leaves_most_free_space_to_other_writes(void **)
 {
     enum { FREE = 4 * SEGMENT, RECORDS = 60 };
     struct store_victims victims;
 
-    (void)state;
     rig_init(&rig, SEGMENT);
     rig.key_count = RECORDS;
     rig_open(&rig);

@@ -112,9 +112,8 @@ static void fill_tenants(struct rig *rig, unsigned count)
     }
 }
 
-static void test_a_bucket_pays_nothing_for_one_with_the_same_shared_tag(void **state)
+static void test_a_bucket_pays_nothing_for_one_with_the_same_shared_tag(void **)
 {
-    (void)state;
     for (unsigned registers = 0; registers < 2; registers++) {
         const struct twin_name before = twin_bucket("huge", registers, 0),
                                after = twin_bucket("huge", registers, 1);
@@ -138,14 +137,13 @@ static void test_a_bucket_pays_nothing_for_one_with_the_same_shared_tag(void **s
     }
 }
 
-static void test_a_late_bucket_among_ten_thousand_gets_its_own_tag_when_it_grows(void **state)
+static void test_a_late_bucket_among_ten_thousand_gets_its_own_tag_when_it_grows(void **)
 {
     const struct twin_name small = twin_bucket("huge", false, 0);
     struct store_tags tags = {0};
     struct rig rig;
     unsigned beside;
 
-    (void)state;
     begin(&rig);
     fill_tenants(&rig, 10000);
     beside = cost_of(&rig, "huge", false);
@@ -168,11 +166,10 @@ static void test_a_late_bucket_among_ten_thousand_gets_its_own_tag_when_it_grows
     rig_fini(&rig);
 }
 
-static void test_only_the_tags_of_empty_buckets_become_free(void **state)
+static void test_only_the_tags_of_empty_buckets_become_free(void **)
 {
     struct rig rig;
 
-    (void)state;
     begin(&rig);
     fill(&rig, "stays", false, 2);
     fill(&rig, "goes", false, 2);
@@ -186,11 +183,10 @@ static void test_only_the_tags_of_empty_buckets_become_free(void **state)
     rig_fini(&rig);
 }
 
-static void test_a_checkpoint_that_lacks_the_bucket_of_a_tag_is_not_used(void **state)
+static void test_a_checkpoint_that_lacks_the_bucket_of_a_tag_is_not_used(void **)
 {
     struct rig rig;
 
-    (void)state;
     begin(&rig);
     fill(&rig, "b", false, 10);
     rig_settle(&rig, 100);

@@ -284,11 +284,10 @@ static unsigned count_compressed(void)
 
 /* --- Tests --- */
 
-static void test_a_loaded_index_equals_a_rebuilt_one_after_any_crash(void **state)
+static void test_a_loaded_index_equals_a_rebuilt_one_after_any_crash(void **)
 {
     unsigned loaded = 0, compressed = 0, compactions = 0;
 
-    (void)state;
     for (unsigned seed = 1; seed <= SEEDS; seed++) {
         world_init(seed);
         for (unsigned start = 0; start < STARTS; start++) {
@@ -313,11 +312,10 @@ static void test_a_loaded_index_equals_a_rebuilt_one_after_any_crash(void **stat
     assert_true(compressed > 0 && compactions > SEEDS);
 }
 
-static void test_damage_leaves_an_index_right_or_empty(void **state)
+static void test_damage_leaves_an_index_right_or_empty(void **)
 {
     unsigned loaded = 0;
 
-    (void)state;
     for (unsigned seed = 1; seed <= 2 * SEEDS; seed++) {
         world_init(seed);
         work(60);
@@ -337,12 +335,11 @@ static void test_damage_leaves_an_index_right_or_empty(void **state)
 }
 
 /* The checkpoint has the key's old terms, and the replay cannot correct them. */
-static void test_damage_to_a_write_during_the_checkpoint_keeps_it_from_loading(void **state)
+static void test_damage_to_a_write_during_the_checkpoint_keeps_it_from_loading(void **)
 {
     struct store_key key;
     struct entry entry;
 
-    (void)state;
     world_init(1);
     work(100);
     save();
@@ -358,9 +355,8 @@ static void test_damage_to_a_write_during_the_checkpoint_keeps_it_from_loading(v
     world_fini();
 }
 
-static void test_an_index_that_is_dropped_while_it_is_saved_is_not_loaded(void **state)
+static void test_an_index_that_is_dropped_while_it_is_saved_is_not_loaded(void **)
 {
-    (void)state;
     world_init(1);
     work(100);
     save();
@@ -379,9 +375,8 @@ static void test_an_index_that_is_dropped_while_it_is_saved_is_not_loaded(void *
     world_fini();
 }
 
-static void test_an_index_that_is_declared_again_has_the_writes_in_between(void **state)
+static void test_an_index_that_is_declared_again_has_the_writes_in_between(void **)
 {
-    (void)state;
     world_init(1);
     work(100);
     save();
@@ -394,12 +389,11 @@ static void test_an_index_that_is_declared_again_has_the_writes_in_between(void 
     world_fini();
 }
 
-static void test_a_damage_marker_in_the_log_keeps_its_buckets_indexes_from_loading(void **state)
+static void test_a_damage_marker_in_the_log_keeps_its_buckets_indexes_from_loading(void **)
 {
     struct store_key key;
     uint64_t write;
 
-    (void)state;
     world_init(1);
     work(100);
     erase_key(5, true);
@@ -413,9 +407,8 @@ static void test_a_damage_marker_in_the_log_keeps_its_buckets_indexes_from_loadi
 }
 
 /* The checkpoint knows the record as damaged, but the disk has only misread it once. */
-static void test_a_record_that_can_be_read_again_has_its_terms(void **state)
+static void test_a_record_that_can_be_read_again_has_its_terms(void **)
 {
-    (void)state;
     world_init(1);
     work(100);
     save();
@@ -431,9 +424,8 @@ static void test_a_record_that_can_be_read_again_has_its_terms(void **state)
     world_fini();
 }
 
-static void test_a_start_without_a_checkpoint_leaves_the_build_to_the_background(void **state)
+static void test_a_start_without_a_checkpoint_leaves_the_build_to_the_background(void **)
 {
-    (void)state;
     world_init(1);
     work(10);
     rig_sync(&world.rig);
@@ -460,9 +452,8 @@ static bool loads(struct bytes entry)
     return loads_into(BY_CITY, entry);
 }
 
-static void test_an_index_whose_long_arrays_lack_their_other_fields_is_built_again(void **state)
+static void test_an_index_whose_long_arrays_lack_their_other_fields_is_built_again(void **)
 {
-    (void)state;
     world_init(1);
     assert_true(loads_into(BY_TAG, bytes_of("\xF1\0k", 3))); /* as 0.15 has saved it */
     assert_false(world.at[BY_TAG].whole);
@@ -473,9 +464,8 @@ static void test_an_index_whose_long_arrays_lack_their_other_fields_is_built_aga
     world_fini();
 }
 
-static void test_a_malformed_entry_is_refused(void **state)
+static void test_a_malformed_entry_is_refused(void **)
 {
-    (void)state;
     world_init(1);
     assert_true(loads(bytes_of("\5ab\0\0k", 6)));
     assert_false(loads(bytes_of("\5ab\0\0", 5)));
@@ -486,9 +476,8 @@ static void test_a_malformed_entry_is_refused(void **state)
 }
 
 /* The version of the rules is the first byte of the fields. */
-static void test_terms_that_were_found_by_other_rules_are_not_loaded(void **state)
+static void test_terms_that_were_found_by_other_rules_are_not_loaded(void **)
 {
-    (void)state;
     world_init(1);
     work(100);
     world.fields[1].data[0]++;
@@ -540,9 +529,8 @@ static uint64_t churn(unsigned count, bool ascending)
     return most;
 }
 
-static void test_an_entry_is_small_and_a_start_reads_no_record_for_it(void **state)
+static void test_an_entry_is_small_and_a_start_reads_no_record_for_it(void **)
 {
-    (void)state;
     for (unsigned ascending = 0; ascending < 2; ascending++) {
         world_init(1);
         rig_end(&world.rig, RIG_KILL);

@@ -5,12 +5,11 @@
 
 #include <stdio.h>
 
-static void test_greets_a_node_before_it_trusts_it_with_a_request(void **state)
+static void test_greets_a_node_before_it_trusts_it_with_a_request(void **)
 {
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     start(&f, 1, false);
     id = submit(&f, SHOAL_GET, "k");
     link = effect_of(&f, CLIENT_DIAL);
@@ -26,13 +25,12 @@ static void test_greets_a_node_before_it_trusts_it_with_a_request(void **state)
     finish(&f);
 }
 
-static void test_sends_writes_to_the_best_owner(void **state)
+static void test_sends_writes_to_the_best_owner(void **)
 {
     uint64_t links[NODES];
     struct fixture f;
     char key[8];
 
-    (void)state;
     start_with_all(&f, links);
     for (unsigned i = 0; i < 20; i++) {
         (void)snprintf(key, sizeof(key), "k%u", i);
@@ -60,12 +58,11 @@ static void expect_reads_in_turn(struct fixture *f, const uint64_t links[static 
 }
 
 /* That holds for lone reads, and in a small cluster for all. */
-static void test_sends_reads_to_the_owners_in_turn(void **state)
+static void test_sends_reads_to_the_owners_in_turn(void **)
 {
     uint64_t links[NODES];
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     f.client.route.member_count++;
     expect_reads_in_turn(&f, links);
@@ -76,14 +73,13 @@ static void test_sends_reads_to_the_owners_in_turn(void **state)
     finish(&f);
 }
 
-static void test_spreads_concurrent_reads_after_reaching_a_rate(void **state)
+static void test_spreads_concurrent_reads_after_reaching_a_rate(void **)
 {
     const struct rpc_details details = {.retry_after_ms = 100, .reason = REASON_RATE_LIMIT};
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     uint64_t links[NODES];
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     f.client.route.member_count++; /* now twice the replicas */
     (void)submit(&f, SHOAL_GET, "refused");
@@ -94,14 +90,13 @@ static void test_spreads_concurrent_reads_after_reaching_a_rate(void **state)
     finish(&f);
 }
 
-static void test_sends_concurrent_reads_to_one_zone_at_a_time(void **state)
+static void test_sends_concurrent_reads_to_one_zone_at_a_time(void **)
 {
     static const unsigned zones[NODES] = {0, 1, 0};
     uint64_t links[NODES];
     struct fixture f;
     char key[8];
 
-    (void)state;
     start_with_all(&f, links);
     for (unsigned node = 0; node < NODES; node++)
         f.client.route.nodes[node].zone = zones[node];
@@ -123,12 +118,11 @@ static void test_sends_concurrent_reads_to_one_zone_at_a_time(void **state)
 }
 
 /* Else a bucket's default would hold, or not, by how long the connection took. */
-static void test_always_says_how_much_time_there_is(void **state)
+static void test_always_says_how_much_time_there_is(void **)
 {
     struct fixture f;
     uint64_t link;
 
-    (void)state;
     link = start_with_one(&f);
     (void)submit(&f, SHOAL_GET, "k");
     assert_non_null(hear(&f));
@@ -138,14 +132,13 @@ static void test_always_says_how_much_time_there_is(void **state)
     finish(&f);
 }
 
-static void test_takes_answers_in_pieces(void **state)
+static void test_takes_answers_in_pieces(void **)
 {
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct shoal_reply reply;
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     link = start_with_one(&f);
     id = submit(&f, SHOAL_GET, "k");
     rpc_answer_begin(&buffer, hear(&f)->id);
@@ -164,14 +157,13 @@ static void test_takes_answers_in_pieces(void **state)
     finish(&f);
 }
 
-static void test_holds_back_what_a_link_has_no_room_for(void **state)
+static void test_holds_back_what_a_link_has_no_room_for(void **)
 {
     struct fixture f;
     uint64_t link;
     unsigned count = 0;
     uint32_t first = 0;
 
-    (void)state;
     link = start_with_one(&f);
     for (unsigned i = 0; i < ENDPOINT_PIPELINE_MAX + 5; i++)
         (void)submit(&f, SHOAL_GET, "k");
@@ -186,14 +178,13 @@ static void test_holds_back_what_a_link_has_no_room_for(void **state)
     finish(&f);
 }
 
-static void test_refuses_more_requests_than_it_keeps(void **state)
+static void test_refuses_more_requests_than_it_keeps(void **)
 {
     const struct shoal_request request = {.method = SHOAL_GET, .bucket = {"b", 1}, .key = {"k", 1}};
     struct shoal_reply reply;
     struct fixture f;
     uint64_t id;
 
-    (void)state;
     (void)start_with_one(&f);
     for (unsigned i = 0; i < SHOAL_REQUESTS_MAX; i++)
         (void)submit(&f, SHOAL_GET, "k");
@@ -205,7 +196,7 @@ static void test_refuses_more_requests_than_it_keeps(void **state)
     finish(&f);
 }
 
-static void test_refuses_more_bytes_than_it_keeps_but_never_a_single_request(void **state)
+static void test_refuses_more_bytes_than_it_keeps_but_never_a_single_request(void **)
 {
     static const uint8_t value[8 << 20];
     const struct shoal_request request = {
@@ -214,7 +205,6 @@ static void test_refuses_more_bytes_than_it_keeps_but_never_a_single_request(voi
     unsigned count = 0;
     uint64_t id;
 
-    (void)state;
     (void)start_with_one(&f);
     while (client_submit(&f.client, &request, f.now_us, &f.effects, &id) == 0)
         count++;
@@ -235,12 +225,11 @@ static void answer_with_layout(struct fixture *f, uint64_t layout)
     answer_bytes(f, f->heard.link, &buffer);
 }
 
-static void test_asks_for_the_layout_when_an_answer_names_another(void **state)
+static void test_asks_for_the_layout_when_an_answer_names_another(void **)
 {
     uint64_t links[NODES];
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     wait_us(&f, SECOND);
     (void)submit(&f, SHOAL_GET, "k");
@@ -257,12 +246,11 @@ static void test_asks_for_the_layout_when_an_answer_names_another(void **state)
     finish(&f);
 }
 
-static void test_keeps_the_newer_of_two_layouts(void **state)
+static void test_keeps_the_newer_of_two_layouts(void **)
 {
     uint64_t links[NODES];
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     f.client.route.version = 5;
     wait_us(&f, SECOND);
@@ -275,12 +263,11 @@ static void test_keeps_the_newer_of_two_layouts(void **state)
     finish(&f);
 }
 
-static void test_forgets_nodes_that_left_the_layout(void **state)
+static void test_forgets_nodes_that_left_the_layout(void **)
 {
     struct fixture f;
     uint64_t first, other;
 
-    (void)state;
     start(&f, 1, true);
     (void)submit(&f, SHOAL_PUT, "a");
     first = let_connect(&f);
@@ -320,13 +307,12 @@ static int refusal_of(struct fixture *f, const struct shoal_request *request)
     return client_submit(&f->client, request, f->now_us, &f->effects, &id);
 }
 
-static void test_refuses_requests_that_cannot_be(void **state)
+static void test_refuses_requests_that_cannot_be(void **)
 {
     const struct shoal_request good = {.method = SHOAL_PUT, .bucket = {"b", 1}, .key = {"k", 1}};
     struct shoal_request request = good;
     struct fixture f;
 
-    (void)state;
     (void)start_with_one(&f);
     request.method = (enum shoal_method)99;
     assert_int_equal(refusal_of(&f, &request), SHOAL_E_ARGUMENT);
@@ -350,12 +336,11 @@ static void test_refuses_requests_that_cannot_be(void **state)
 }
 
 /* A context that is not sent would make the put a sibling of what it should replace. */
-static void test_refuses_options_that_somebody_forgot_to_name(void **state)
+static void test_refuses_options_that_somebody_forgot_to_name(void **)
 {
     struct shoal_request request = {.method = SHOAL_PUT, .bucket = {"b", 1}, .key = {"k", 1}};
     struct fixture f;
 
-    (void)state;
     (void)start_with_one(&f);
     request.options.context = (struct shoal_bytes){"token", 5};
     assert_int_equal(refusal_of(&f, &request), SHOAL_E_OPTIONS);
@@ -374,14 +359,13 @@ static void test_refuses_options_that_somebody_forgot_to_name(void **state)
     finish(&f);
 }
 
-static void test_keeps_no_more_answers_than_it_says(void **state)
+static void test_keeps_no_more_answers_than_it_says(void **)
 {
     const uint64_t others = SHOAL_REPLY_BYTES_MAX - 20; /* as if so many bytes were kept already */
     struct shoal_reply reply;
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     link = start_with_one(&f);
     f.client.pending.reply_bytes = others;
     id = submit(&f, SHOAL_PUT, "k");
@@ -402,14 +386,13 @@ static void test_keeps_no_more_answers_than_it_says(void **state)
     finish(&f);
 }
 
-static void test_refuses_addresses_that_are_none(void **state)
+static void test_refuses_addresses_that_are_none(void **)
 {
     static const char *const bad[] = {
         "",       "host",    ":1",    "host:",      "host:0", "host:65536", "host:1x", "::1:7",
         "[::1:7", "host:+1", "a b:1", "h\x1b[2J:1", "[:7",    "[]:7",       "[a:7",    NULL};
     struct client client;
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(bad); i++) {
         const struct client_config config = {.nodes = &bad[i], .node_count = 1, .lanes = 1};
 
@@ -419,14 +402,13 @@ static void test_refuses_addresses_that_are_none(void **state)
     assert_true(endpoint_address_valid("db.example:65535"));
 }
 
-static void test_waits_leave_a_link_ready(void **state)
+static void test_waits_leave_a_link_ready(void **)
 {
     const struct shoal_watch_request request = {
         .bucket = {"b", 1}, .key = {"k", 1}, .wait_ms = 9000};
     struct fixture f;
     uint64_t id;
 
-    (void)state;
     (void)start_with_one(&f);
     for (unsigned i = 0; i < ENDPOINT_PIPELINE_MAX + 1; i++) {
         assert_int_equal(client_submit_wait(&f.client, &request, false, f.now_us, &f.effects, &id),

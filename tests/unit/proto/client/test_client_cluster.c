@@ -28,11 +28,10 @@ static void demand_token(struct fixture *f, const char *cluster_id)
     answer_bytes(f, f->heard.link, &buffer);
 }
 
-static void test_shows_the_token_to_its_own_cluster(void **state)
+static void test_shows_the_token_to_its_own_cluster(void **)
 {
     struct fixture f;
 
-    (void)state;
     (void)start_greeting(&f, own_cluster);
     demand_token(&f, own_cluster);
     assert_non_null(hear(&f)->options.token.data);
@@ -41,13 +40,12 @@ static void test_shows_the_token_to_its_own_cluster(void **state)
     finish(&f);
 }
 
-static void test_sends_nothing_to_a_node_outside_its_cluster(void **state)
+static void test_sends_nothing_to_a_node_outside_its_cluster(void **)
 {
     const char *const told[] = {other_cluster, "", "nonsense"};
     const char *const reasons[] = {"another cluster", "not joined", "malformed"};
     struct fixture f;
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(told); i++) {
         const uint64_t link = start_greeting(&f, own_cluster);
 
@@ -59,12 +57,11 @@ static void test_sends_nothing_to_a_node_outside_its_cluster(void **state)
     }
 }
 
-static void test_checks_a_node_again_that_had_not_joined(void **state)
+static void test_checks_a_node_again_that_had_not_joined(void **)
 {
     struct fixture f;
     uint64_t early;
 
-    (void)state;
     start(&f, 2, false);
     (void)submit(&f, SHOAL_STATUS, "");
     early = effect_of(&f, CLIENT_DIAL);
@@ -80,12 +77,11 @@ static void test_checks_a_node_again_that_had_not_joined(void **state)
     finish(&f);
 }
 
-static void test_learns_new_addresses_under_the_same_digest(void **state)
+static void test_learns_new_addresses_under_the_same_digest(void **)
 {
     struct fixture f;
     uint64_t link;
 
-    (void)state;
     start(&f, 1, true);
     (void)submit(&f, SHOAL_PING, "");
     link = let_connect(&f);
@@ -100,12 +96,11 @@ static void test_learns_new_addresses_under_the_same_digest(void **state)
     finish(&f);
 }
 
-static void test_asks_for_addresses_after_a_link_has_failed(void **state)
+static void test_asks_for_addresses_after_a_link_has_failed(void **)
 {
     uint64_t links[NODES];
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     wait_us(&f, SECOND);
     step(&f, CLIENT_CLOSED, links[0], bytes_of(NULL, 0));
@@ -122,14 +117,13 @@ static void expect_put_at(struct fixture *f, uint64_t link)
     expect_reply(f, 0, "");
 }
 
-static void test_shuns_a_node_in_trouble_for_a_while(void **state)
+static void test_shuns_a_node_in_trouble_for_a_while(void **)
 {
     const enum rpc_error errors[] = {RPC_DISK_FULL, RPC_DISK_FAILED, RPC_MEMORY_FULL,
                                      RPC_UNAVAILABLE, RPC_REFUSED};
     uint64_t links[NODES];
     struct fixture f;
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(errors); i++) {
         start_with_all(&f, links);
         (void)submit(&f, SHOAL_PUT, "k");
@@ -145,13 +139,12 @@ static void test_shuns_a_node_in_trouble_for_a_while(void **state)
     }
 }
 
-static void test_asks_each_node_once_and_remembers_what_may_apply(void **state)
+static void test_asks_each_node_once_and_remembers_what_may_apply(void **)
 {
     struct shoal_reply reply;
     uint64_t links[NODES];
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     (void)submit(&f, SHOAL_PUT, "k");
     refuse_next(&f, RPC_UNAVAILABLE, 1);
@@ -166,11 +159,10 @@ static void test_asks_each_node_once_and_remembers_what_may_apply(void **state)
     finish(&f);
 }
 
-static void test_a_refusal_waits_for_a_node_that_is_being_dialled(void **state)
+static void test_a_refusal_waits_for_a_node_that_is_being_dialled(void **)
 {
     struct fixture f;
 
-    (void)state;
     for (unsigned connects = 0; connects < 2; connects++) {
         start(&f, 2, false);
         (void)submit(&f, SHOAL_PUT, "k");

@@ -59,11 +59,10 @@ static struct rig holding(void)
     return rig;
 }
 
-static void test_renews_at_a_third_and_keeps_its_token(void **state)
+static void test_renews_at_a_third_and_keeps_its_token(void **)
 {
     struct rig rig = holding();
 
-    (void)state;
     expect(&rig, SHOAL_REGISTER_TOUCH, 10);
     assert_int_equal(rig.now_us, SECOND + TTL_US / 3);
     assert_int_equal(done(&rig, 11), SHOAL_LOCK_HELD);
@@ -74,12 +73,11 @@ static void test_renews_at_a_third_and_keeps_its_token(void **state)
     assert_true(lease_wake_us(&rig.lease) == UINT64_MAX);
 }
 
-static void test_is_lost_before_the_ttl_from_the_last_sending_is_over(void **state)
+static void test_is_lost_before_the_ttl_from_the_last_sending_is_over(void **)
 {
     struct rig rig = holding();
     uint64_t sent_us;
 
-    (void)state;
     expect(&rig, SHOAL_REGISTER_TOUCH, 10);
     sent_us = rig.now_us;
     rig.now_us += 2 * (uint64_t)SECOND;
@@ -100,11 +98,10 @@ static enum shoal_lock_state expire_while_acquiring(struct rig *rig)
     return tell(rig, conflict);
 }
 
-static void test_fails_if_the_ttl_is_shorter_than_a_request(void **state)
+static void test_fails_if_the_ttl_is_shorter_than_a_request(void **)
 {
     struct rig patient = waiting(-1), hasty = waiting(0);
 
-    (void)state;
     for (unsigned i = 1; i < LEASE_EXPIRIES_MAX; i++)
         assert_int_equal(expire_while_acquiring(&patient), SHOAL_LOCK_WAITING);
     assert_int_equal(expire_while_acquiring(&patient), SHOAL_LOCK_FAILED);
@@ -112,11 +109,10 @@ static void test_fails_if_the_ttl_is_shorter_than_a_request(void **state)
     assert_true(patient.lease.too_short && hasty.lease.too_short);
 }
 
-static void test_a_conflict_is_a_loss(void **state)
+static void test_a_conflict_is_a_loss(void **)
 {
     struct rig renewing = holding(), releasing = holding();
 
-    (void)state;
     expect(&renewing, SHOAL_REGISTER_TOUCH, 10);
     assert_int_equal(tell(&renewing, conflict), SHOAL_LOCK_LOST);
     lease_release(&renewing.lease, renewing.now_us);
@@ -126,12 +122,11 @@ static void test_a_conflict_is_a_loss(void **state)
     assert_int_equal(tell(&releasing, conflict), SHOAL_LOCK_LOST);
 }
 
-static void test_reads_after_an_unknown_renewal_which_may_apply_even_later(void **state)
+static void test_reads_after_an_unknown_renewal_which_may_apply_even_later(void **)
 {
     struct rig rig = holding();
     const uint64_t until_us = lease_until_us(&rig.lease);
 
-    (void)state;
     expect(&rig, SHOAL_REGISTER_TOUCH, 10);
     assert_int_equal(tell(&rig, unknown), SHOAL_LOCK_HELD);
     expect(&rig, SHOAL_REGISTER_GET, 0);
@@ -147,12 +142,11 @@ static void test_reads_after_an_unknown_renewal_which_may_apply_even_later(void 
     assert_int_equal(tell(&rig, conflict), SHOAL_LOCK_LOST);
 }
 
-static void test_waits_with_bounded_pauses_until_its_limit(void **state)
+static void test_waits_with_bounded_pauses_until_its_limit(void **)
 {
     struct rig rig = waiting(5000), once = waiting(0), nowhere = waiting(-1);
     unsigned tries = 0;
 
-    (void)state;
     do {
         const uint64_t before_us = rig.now_us;
 
@@ -168,11 +162,10 @@ static void test_waits_with_bounded_pauses_until_its_limit(void **state)
     assert_int_equal(tell(&nowhere, unreachable), SHOAL_LOCK_FAILED);
 }
 
-static void test_a_slow_or_unknown_put_is_renewed_before_the_lock_is_held(void **state)
+static void test_a_slow_or_unknown_put_is_renewed_before_the_lock_is_held(void **)
 {
     struct rig slow = waiting(0), unsure = waiting(0);
 
-    (void)state;
     expect(&slow, SHOAL_REGISTER_PUT, 0);
     slow.now_us += TTL_US / 2;
     assert_int_equal(done(&slow, 10), SHOAL_LOCK_WAITING);
@@ -189,23 +182,21 @@ static void test_a_slow_or_unknown_put_is_renewed_before_the_lock_is_held(void *
     assert_int_equal(unsure.lease.token, 10);
 }
 
-static void test_an_unknown_put_that_was_not_applied_does_not_blame_another_holder(void **state)
+static void test_an_unknown_put_that_was_not_applied_does_not_blame_another_holder(void **)
 {
     struct rig rig = waiting(0);
 
-    (void)state;
     expect(&rig, SHOAL_REGISTER_PUT, 0);
     assert_int_equal(tell(&rig, unknown), SHOAL_LOCK_WAITING);
     expect(&rig, SHOAL_REGISTER_GET, 0);
     assert_int_equal(tell(&rig, (struct lease_answer){.outcome = LEASE_ABSENT}), SHOAL_LOCK_FAILED);
 }
 
-static void test_a_release_waits_for_the_request_under_way(void **state)
+static void test_a_release_waits_for_the_request_under_way(void **)
 {
     struct shoal_register_request request = {0};
     struct rig rig = waiting(-1), idle = waiting(-1);
 
-    (void)state;
     expect(&rig, SHOAL_REGISTER_PUT, 0);
     lease_release(&rig.lease, rig.now_us);
     assert_false(lease_ask(&rig.lease, rig.now_us, &request));
@@ -216,7 +207,7 @@ static void test_a_release_waits_for_the_request_under_way(void **state)
     assert_int_equal(idle.lease.state, SHOAL_LOCK_RELEASED);
 }
 
-static void test_a_lock_keeps_its_replies_and_tells_its_value_from_others(void **state)
+static void test_a_lock_keeps_its_replies_and_tells_its_value_from_others(void **)
 {
     const struct lock_wish wish = {{"b", 1}, {"k", 1}, {.holder = {"ann", 3}}, 0};
     CLEANUP(buffer_fini) struct buffer foreign = {0};
@@ -226,7 +217,6 @@ static void test_a_lock_keeps_its_replies_and_tells_its_value_from_others(void *
     struct locks locks = {.client = &f.client, .effects = &f.effects};
     const uint64_t link = start_with_one(&f);
 
-    (void)state;
     assert_int_equal(locks_add(&locks, &wish, 255, f.now_us, &lock), 0);
     locks_step(&locks, f.now_us);
     refuse_next(&f, RPC_TIMEOUT, true);
@@ -246,12 +236,11 @@ static void test_a_lock_keeps_its_replies_and_tells_its_value_from_others(void *
     finish(&f);
 }
 
-static void test_waits_for_the_holder_by_gets(void **state)
+static void test_waits_for_the_holder_by_gets(void **)
 {
     const struct lease_answer held = {.outcome = LEASE_CONFLICT, .version = 7};
     struct rig rig = waiting(-1);
 
-    (void)state;
     expect(&rig, SHOAL_REGISTER_PUT, 0);
     tell(&rig, held);
     expect(&rig, SHOAL_REGISTER_GET, 0);

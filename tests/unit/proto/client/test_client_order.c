@@ -216,7 +216,7 @@ static void check_line(struct row *row, char *line, unsigned number)
 }
 
 /* libshoal has no dormant writes and no cancellation, so it runs only the rows marked `plain`. */
-static void test_the_vectors_hold(void **state)
+static void test_the_vectors_hold(void **)
 {
     FILE *file = fopen(VECTORS "/order.txt", "r");
     char line[LINE_SIZE];
@@ -224,7 +224,6 @@ static void test_the_vectors_hold(void **state)
     bool runs = false;
     struct row row;
 
-    (void)state;
     assert_non_null(file);
     for (unsigned number = 1; fgets(line, sizeof(line), file); number++) {
         line[strcspn(line, "#\n")] = '\0';
@@ -259,7 +258,7 @@ static void gather(struct row *row, const struct shoal_request *writes, size_t c
     succeed(row, 1);
 }
 
-static void test_a_write_that_the_node_would_refuse_is_sent(void **state)
+static void test_a_write_that_the_node_would_refuse_is_sent(void **)
 {
     const struct shoal_request put = write_of(SHOAL_PUT, 2), last = write_of(SHOAL_PUT, 3);
     struct shoal_request pairs[][2] = {
@@ -269,7 +268,6 @@ static void test_a_write_that_the_node_would_refuse_is_sent(void **state)
         {with_size(put, VALUE_BYTES + 1), with_size(last, VALUE_BYTES + 1)}};
     struct row row;
 
-    (void)state;
     pairs[0][0].options.set |= SHOAL_OPTION_TTL_MS;
     pairs[0][0].options.ttl_ms = TTL_MS_MAX + 1;
     pairs[1][0].options.set |= SHOAL_OPTION_HEAD;   /* only for gets */
@@ -287,14 +285,13 @@ static void test_a_write_that_the_node_would_refuse_is_sent(void **state)
 
 /* Write 3 adds a sibling, and is in the line only because the link has no room when it is
  * called. */
-static void test_no_write_is_left_out_across_one_that_keeps_no_turn(void **state)
+static void test_no_write_is_left_out_across_one_that_keeps_no_turn(void **)
 {
     struct shoal_request sibling = write_of(SHOAL_PUT, 3);
     struct link *link;
     struct row row;
     unsigned index;
 
-    (void)state;
     sibling.options = (struct shoal_options){0};
     begin_row(&row);
     call(&row, write_of(SHOAL_PUT, 1));
@@ -323,13 +320,12 @@ static bool has_left(uint64_t tag)
 }
 
 /* The gateway's callers may hang up. Write 3 overtakes write 2, which then depends on write 4. */
-static void test_a_caller_that_leaves_fails_no_other_write(void **state)
+static void test_a_caller_that_leaves_fails_no_other_write(void **)
 {
     const struct shoal_request writes[] = {
         write_of(SHOAL_PUT, 2), with_body(write_of(SHOAL_PUT, 3)), write_of(SHOAL_PUT, 4)};
     struct row row;
 
-    (void)state;
     for (gone = 1 << 4; gone <= (1 << 4 | 1 << 2); gone += 1 << 2) {
         gather(&row, writes, ARRAY_SIZE(writes));
         row.f.client.is_unwanted = has_left;
@@ -353,7 +349,7 @@ static struct shoal_request with_read_only_context(enum shoal_method method)
     return request;
 }
 
-static void test_only_reads_send_what_a_read_only_context_covers(void **state)
+static void test_only_reads_send_what_a_read_only_context_covers(void **)
 {
     const struct shoal_request get = with_read_only_context(SHOAL_GET);
     const struct shoal_watch_request wait = {
@@ -361,7 +357,6 @@ static void test_only_reads_send_what_a_read_only_context_covers(void **state)
     struct row row;
     uint64_t id;
 
-    (void)state;
     begin_row(&row);
     call(&row, get);
     assert_true(bytes_equal(hear(&row.f)->options.context, bytes_of_string("seen")));
@@ -375,14 +370,13 @@ static void test_only_reads_send_what_a_read_only_context_covers(void **state)
 }
 
 /* Each of these options would otherwise keep the handle from reading. */
-static void test_a_delete_with_a_read_only_context_only_reads(void **state)
+static void test_a_delete_with_a_read_only_context_only_reads(void **)
 {
     const struct shoal_request plain = with_read_only_context(SHOAL_DELETE);
     struct shoal_request deletes[] = {plain, plain, plain, plain};
     struct shoal_reply reply;
     struct row row;
 
-    (void)state;
     deletes[1].once = true;
     deletes[2].options.set |= SHOAL_OPTION_NODE_READS;
     deletes[3].options.set |= SHOAL_OPTION_LWW;
@@ -403,13 +397,12 @@ static void test_a_delete_with_a_read_only_context_only_reads(void **state)
 
 /* The node refuses it. But if the layout that the handle knows is outdated, the quorum may be
  * valid, so the delete must not have the context of its read. */
-static void test_a_read_only_context_stays_with_a_delete_of_an_impossible_quorum(void **state)
+static void test_a_read_only_context_stays_with_a_delete_of_an_impossible_quorum(void **)
 {
     struct shoal_request request = with_read_only_context(SHOAL_DELETE);
     struct row row = {0};
     uint64_t links[NODES];
 
-    (void)state;
     request.options.set |= SHOAL_OPTION_W;
     request.options.w = 9;
     start_with_all(&row.f, links);

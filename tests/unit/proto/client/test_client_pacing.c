@@ -20,12 +20,11 @@ static unsigned size_after(enum pacing_end end, uint64_t took, uint64_t answered
     return window.size;
 }
 
-static void test_an_answer_is_slow_only_beside_the_time_of_a_lone_call(void **state)
+static void test_an_answer_is_slow_only_beside_the_time_of_a_lone_call(void **)
 {
     struct pacing_window window = {.size = 2};
     struct pacing_call call = {.deadline_us = TIMEOUT, .load = 2};
 
-    (void)state;
     pacing_note_end(&window, call, PACING_ANSWERED, 2, 40);
     call.load = 3;
     pacing_note_end(&window, call, PACING_ANSWERED, 3, 48);
@@ -36,28 +35,25 @@ static void test_an_answer_is_slow_only_beside_the_time_of_a_lone_call(void **st
     assert_int_equal(window.size, 5);
 }
 
-static void test_a_refusal_or_timeout_cuts_from_what_is_under_way(void **state)
+static void test_a_refusal_or_timeout_cuts_from_what_is_under_way(void **)
 {
-    (void)state;
     assert_int_equal(size_after(PACING_REFUSED, 1, 0), 48);
     assert_int_equal(size_after(PACING_TIMED_OUT, 1, 0), 48);
     assert_int_equal(size_after(PACING_ANSWERED, TIMEOUT, 0), 48);
 }
 
-static void test_a_timeout_does_not_count_if_a_later_call_was_in_time(void **state)
+static void test_a_timeout_does_not_count_if_a_later_call_was_in_time(void **)
 {
-    (void)state;
     assert_int_equal(size_after(PACING_TIMED_OUT, TIMEOUT, 11), 100);
     assert_int_equal(size_after(PACING_TIMED_OUT, TIMEOUT, 10), 48);
     assert_int_equal(size_after(PACING_REFUSED, 1, 11), 48);
 }
 
 /* When the newest calls go first, the older ones lie behind them in a narrow link. */
-static void test_a_timeout_counts_if_only_calls_ahead_of_it_were_in_time(void **state)
+static void test_a_timeout_counts_if_only_calls_ahead_of_it_were_in_time(void **)
 {
     const struct pacing_call newest = {.made_us = 20, .sent_us = 20, .deadline_us = 20 + TIMEOUT};
 
-    (void)state;
     for (uint64_t sent_us = 19; sent_us <= 21; sent_us++) {
         const struct pacing_call older = {.sent_us = sent_us, .deadline_us = TIMEOUT};
         struct pacing_window window = {.size = 100};
@@ -68,11 +64,10 @@ static void test_a_timeout_counts_if_only_calls_ahead_of_it_were_in_time(void **
     }
 }
 
-static void test_the_newest_goes_first_when_the_queue_cannot_be_cleared_in_time(void **state)
+static void test_the_newest_goes_first_when_the_queue_cannot_be_cleared_in_time(void **)
 {
     const struct pacing_call oldest = {.deadline_us = TIMEOUT};
 
-    (void)state;
     assert_false(pacing_newest_first(oldest, 100, 0, 32));
     assert_true(pacing_newest_first(oldest, 100, 0, 33));
     assert_false(pacing_newest_first(oldest, 100, 100, 48));
@@ -160,14 +155,13 @@ static void write_queue(FILE *out, struct prng *prng, unsigned depth)
     }
 }
 
-static void test_the_vectors_follow_the_rules(void **state)
+static void test_the_vectors_follow_the_rules(void **)
 {
     struct prng prng = {.state = 1}; /* this seed reaches each limit of the rules */
     char *wanted = NULL, *found = NULL;
     size_t size = 0, capacity = 0;
     FILE *file = open_memstream(&wanted, &size);
 
-    (void)state;
     (void)fputs(legend, file);
     for (unsigned i = 0; i < WINDOWS; i++)
         write_window(file, &prng, 5 + 15 * i);

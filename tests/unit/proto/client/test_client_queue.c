@@ -80,12 +80,11 @@ static void start_busy(struct busy_node *node, size_t value_size)
 
 static const struct shoal_request get = {.method = SHOAL_GET};
 
-static void test_goodput_holds_at_any_load(void **state)
+static void test_goodput_holds_at_any_load(void **)
 {
     static const unsigned loads[] = {2, 5, 10};
     struct busy_node node;
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(loads); i++) {
         start_busy(&node, 1);
         for (unsigned ms = 0; ms < 5000; ms++) {
@@ -101,12 +100,11 @@ static void test_goodput_holds_at_any_load(void **state)
 
 /* The link delivers 100 answers a second, so a window of 512 would take five timeouts. The node
  * cannot see that queue, and refuses nothing. */
-static void test_goodput_holds_behind_a_narrow_link(void **state)
+static void test_goodput_holds_behind_a_narrow_link(void **)
 {
     static const size_t sizes[] = {1, 10 << 10};
     struct busy_node node;
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(sizes); i++) {
         /* Small answers do not announce themselves, so the first full window is lost. */
         const unsigned from_ms = sizes[i] == 1 ? 7000 : 3000;
@@ -125,7 +123,7 @@ static void test_goodput_holds_behind_a_narrow_link(void **state)
 
 /* Sixty programs watch a busy key, so each of their gets is answered at once, and made again. If
  * those passed the queue, they would keep the narrow link so full that other gets timed out. */
-static void test_watchers_of_a_busy_key_leave_room_for_other_gets(void **state)
+static void test_watchers_of_a_busy_key_leave_room_for_other_gets(void **)
 {
     const struct shoal_watch_request watch = {.bucket = {"b", 1}, .key = {"k", 1}, .wait_ms = 9000};
     struct busy_node node;
@@ -134,7 +132,6 @@ static void test_watchers_of_a_busy_key_leave_room_for_other_gets(void **state)
     unsigned idle = 60;
     uint64_t id;
 
-    (void)state;
     start_busy(&node, 10 << 10);
     for (unsigned ms = 0; ms < 20000; ms += 10) {
         if (ms % 50 == 0)
@@ -157,11 +154,10 @@ static void test_watchers_of_a_busy_key_leave_room_for_other_gets(void **state)
 }
 
 /* The timeout is 5 s, but only answers within a second count. The node gives 100 in that time. */
-static void test_goodput_holds_for_callers_that_leave_early(void **state)
+static void test_goodput_holds_for_callers_that_leave_early(void **)
 {
     struct busy_node node;
 
-    (void)state;
     start_busy(&node, 1);
     queue_hurry(&node.f.client, SECOND, node.f.now_us + 15 * (uint64_t)SECOND);
     for (unsigned ms = 0; ms < 15000; ms += 10) {
@@ -200,11 +196,10 @@ static void wait_without_answers(struct busy_node *node, unsigned ms)
 }
 
 /* A node needs time even to refuse a request, so the surplus has to wait in the client. */
-static void test_refusals_narrow_the_window_until_answers_are_quick(void **state)
+static void test_refusals_narrow_the_window_until_answers_are_quick(void **)
 {
     struct busy_node node;
 
-    (void)state;
     start_busy(&node, 1);
     assert_int_equal(offer(&node, WINDOW + 100), WINDOW);
     fail_all(&node, RPC_OVERLOADED);
@@ -215,11 +210,10 @@ static void test_refusals_narrow_the_window_until_answers_are_quick(void **state
     finish(&node.f);
 }
 
-static void test_timeouts_narrow_the_window_until_the_link_has_been_idle(void **state)
+static void test_timeouts_narrow_the_window_until_the_link_has_been_idle(void **)
 {
     struct busy_node node;
 
-    (void)state;
     start_busy(&node, 1);
     assert_int_equal(offer(&node, WINDOW + 3), WINDOW);
     wait_without_answers(&node, 950);
@@ -231,13 +225,12 @@ static void test_timeouts_narrow_the_window_until_the_link_has_been_idle(void **
     finish(&node.f);
 }
 
-static void test_a_wait_for_a_build_does_not_narrow_the_window(void **state)
+static void test_a_wait_for_a_build_does_not_narrow_the_window(void **)
 {
     const struct rpc_details details = {.reason = REASON_BUILDING};
     CLEANUP(buffer_fini) struct buffer buffer = {0};
     struct busy_node node;
 
-    (void)state;
     start_busy(&node, 1);
     assert_int_equal(offer(&node, 2), 2);
     rpc_error_encode(&buffer, node.owed[node.answered++], RPC_TIMEOUT, "7 % done", &details);
@@ -247,12 +240,11 @@ static void test_a_wait_for_a_build_does_not_narrow_the_window(void **state)
 }
 
 /* The errors come after the deadline, as a node's timeouts do. */
-static void test_writes_that_waited_for_syncs_do_not_narrow_the_window(void **state)
+static void test_writes_that_waited_for_syncs_do_not_narrow_the_window(void **)
 {
     const struct rpc_details details = {.may_apply = 1, .reason = REASON_SYNCS};
     struct busy_node node;
 
-    (void)state;
     start_busy(&node, 1);
     for (unsigned i = 0; i < 20; i++)
         (void)submit_within(&node.f, (struct shoal_request){.method = SHOAL_PUT}, 100);
@@ -295,19 +287,17 @@ static unsigned failures_after_a_stall(unsigned took_ms)
     return failed;
 }
 
-static void test_the_window_recovers_although_answers_are_slow(void **state)
+static void test_the_window_recovers_although_answers_are_slow(void **)
 {
-    (void)state;
     for (unsigned took_ms = 100; took_ms <= 400; took_ms += 100)
         assert_int_equal(failures_after_a_stall(took_ms), 0);
 }
 
 /* Each request takes 3.5 s of its 5 s, and spends more than half of those 5 s in the queue. */
-static void test_a_deep_pipeline_that_fits_its_timeout_loses_nothing(void **state)
+static void test_a_deep_pipeline_that_fits_its_timeout_loses_nothing(void **)
 {
     struct busy_node node;
 
-    (void)state;
     start_busy(&node, 1);
     for (unsigned ms = 0; ms < 12000; ms++) {
         while (client_under_way(&node.f.client) < 3500)
@@ -318,11 +308,10 @@ static void test_a_deep_pipeline_that_fits_its_timeout_loses_nothing(void **stat
     finish(&node.f);
 }
 
-static void test_a_burst_that_fits_its_timeout_loses_nothing(void **state)
+static void test_a_burst_that_fits_its_timeout_loses_nothing(void **)
 {
     struct busy_node node;
 
-    (void)state;
     start_busy(&node, 1);
     for (unsigned i = 0; i < 10000; i++)
         (void)submit_within(&node.f, get, 10100);
@@ -332,13 +321,12 @@ static void test_a_burst_that_fits_its_timeout_loses_nothing(void **state)
     finish(&node.f);
 }
 
-static void test_newest_first_does_not_reverse_the_writes_of_a_key(void **state)
+static void test_newest_first_does_not_reverse_the_writes_of_a_key(void **)
 {
     struct shoal_request put = {.method = SHOAL_PUT,
                                 .options = {.set = SHOAL_OPTION_LWW, .lww = true}};
     struct busy_node node;
 
-    (void)state;
     start_busy(&node, 1);
     for (unsigned i = 0; i < WINDOW + 1; i++)
         (void)submit_within(&node.f, get, 5000);
@@ -393,16 +381,15 @@ static unsigned overwrite_busy_key(bool return_body, unsigned round_trip_ms)
     return done;
 }
 
-static void test_a_busy_key_gets_overwrites_that_can_still_succeed(void **state)
+static void test_a_busy_key_gets_overwrites_that_can_still_succeed(void **)
 {
-    (void)state;
     for (unsigned round_trip_ms = 10; round_trip_ms <= 160; round_trip_ms *= 4) {
         assert_int_equal(overwrite_busy_key(false, round_trip_ms), 1990); /* ten still wait */
         assert_int_equal(overwrite_busy_key(true, round_trip_ms), 200);
     }
 }
 
-static void test_a_full_link_gets_no_call_that_has_ended_but_a_renewal(void **state)
+static void test_a_full_link_gets_no_call_that_has_ended_but_a_renewal(void **)
 {
     const struct shoal_register_request renewal = {
         .method = SHOAL_REGISTER_TOUCH, .bucket = {"b", 1}, .key = {"lock", 4}};
@@ -411,7 +398,6 @@ static void test_a_full_link_gets_no_call_that_has_ended_but_a_renewal(void **st
     struct fixture f;
     uint64_t id;
 
-    (void)state;
     (void)start_with_one(&f);
     for (unsigned i = 0; i < 20; i++)
         (void)submit_within(&f, put, 200);
@@ -429,13 +415,12 @@ static void test_a_full_link_gets_no_call_that_has_ended_but_a_renewal(void **st
     finish(&f);
 }
 
-static void test_a_node_that_reads_a_large_value_slowly_is_not_silent(void **state)
+static void test_a_node_that_reads_a_large_value_slowly_is_not_silent(void **)
 {
     const struct shoal_request put = {.method = SHOAL_PUT, .value = {zeroes, sizeof(zeroes)}};
     struct fixture f;
     const uint64_t link = start_with_one(&f);
 
-    (void)state;
     (void)submit_within(&f, put, 60000);
     for (unsigned i = 0; i < 10; i++) {
         client_sent(&f.client, link, 1000, f.now_us);
@@ -453,12 +438,11 @@ static bool has_tag(uint64_t tag)
     return tag != 0;
 }
 
-static void test_drops_a_waiting_request_whose_caller_has_left(void **state)
+static void test_drops_a_waiting_request_whose_caller_has_left(void **)
 {
     struct fixture f;
     uint64_t id;
 
-    (void)state;
     (void)start_with_one(&f);
     f.client.is_unwanted = has_tag;
     for (unsigned i = 0; i < WINDOW; i++)
@@ -484,11 +468,10 @@ static void start_with_deadlines(struct fixture *f)
     answer_bytes(f, f->heard.link, &buffer);
 }
 
-static void test_a_read_has_a_deadline(void **state)
+static void test_a_read_has_a_deadline(void **)
 {
     struct fixture f;
 
-    (void)state;
     start_with_deadlines(&f);
     assert_int_equal(hear(&f)->options.deadline_ms, 9100);
     wait_us(&f, 100 * MS);
@@ -498,12 +481,11 @@ static void test_a_read_has_a_deadline(void **state)
     finish(&f);
 }
 
-static void test_a_tls_handshake_outlasts_the_requests_that_wait_for_it(void **state)
+static void test_a_tls_handshake_outlasts_the_requests_that_wait_for_it(void **)
 {
     struct fixture f;
     uint64_t link;
 
-    (void)state;
     start(&f, 1, false);
     (void)submit_within(&f, get, 1000);
     link = effect_of(&f, CLIENT_DIAL);

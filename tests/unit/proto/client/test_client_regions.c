@@ -205,11 +205,10 @@ static void keep_getting(struct world *w, unsigned region, unsigned seconds)
     }
 }
 
-static void test_takes_the_region_of_the_first_listed_node_that_answers(void **state)
+static void test_takes_the_region_of_the_first_listed_node_that_answers(void **)
 {
     struct world w;
 
-    (void)state;
     open_world(&w, "us:1", "eu:1", "", "");
     w.round_trip_us[US] = 150 * (uint64_t)MS;
     keep_getting(&w, US, 2);
@@ -224,11 +223,10 @@ static void test_takes_the_region_of_the_first_listed_node_that_answers(void **s
     }
 }
 
-static void test_finds_its_region_through_another_and_stays_there(void **state)
+static void test_finds_its_region_through_another_and_stays_there(void **)
 {
     struct world w;
 
-    (void)state;
     open_world(&w, "us:1", NULL, "eu", "");
     keep_getting(&w, EU, 1);
     w.health[EU] = DOWN;
@@ -238,11 +236,10 @@ static void test_finds_its_region_through_another_and_stays_there(void **state)
     close_world(&w);
 }
 
-static void test_names_the_known_regions_for_a_mistyped_one(void **state)
+static void test_names_the_known_regions_for_a_mistyped_one(void **)
 {
     struct world w;
 
-    (void)state;
     open_world(&w, "eu:1", NULL, "ue", "");
     get_fails(&w, "unreachable", "region 'ue' is unknown or does not serve; known: eu, us, asia");
     close_world(&w);
@@ -253,11 +250,10 @@ static void test_names_the_known_regions_for_a_mistyped_one(void **state)
     close_world(&w);
 }
 
-static void test_refuses_settings_that_do_not_fit(void **state)
+static void test_refuses_settings_that_do_not_fit(void **)
 {
     struct fixture f;
 
-    (void)state;
     start(&f, 1, true);
     assert_int_equal(regions_set(&f.client, "eu,us", ""), SHOAL_E_REGION);
     assert_int_equal(regions_set(&f.client, "", "a,b,c,d,e,f"), SHOAL_E_REGION);
@@ -268,11 +264,10 @@ static void test_refuses_settings_that_do_not_fit(void **state)
     finish(&f);
 }
 
-static void test_fails_over_after_two_seconds_without_a_node(void **state)
+static void test_fails_over_after_two_seconds_without_a_node(void **)
 {
     struct world w;
 
-    (void)state;
     for (enum health health = DOWN; health <= LEAVING; health++) {
         open_world(&w, "eu:1", NULL, "", "us,asia");
         keep_getting(&w, EU, 1);
@@ -286,12 +281,11 @@ static void test_fails_over_after_two_seconds_without_a_node(void **state)
     }
 }
 
-static void test_does_not_fail_over_for_errors_or_short_outages(void **state)
+static void test_does_not_fail_over_for_errors_or_short_outages(void **)
 {
     struct world w;
     uint64_t id;
 
-    (void)state;
     open_world(&w, "eu:1", "us:1", "", "us");
     for (unsigned round = 0; round < 3; round++) {
         struct shoal_reply reply;
@@ -321,11 +315,10 @@ static void fail_over(struct world *w)
     (void)get_from(w, US);
 }
 
-static void test_returns_after_thirty_seconds_of_answers(void **state)
+static void test_returns_after_thirty_seconds_of_answers(void **)
 {
     struct world w;
 
-    (void)state;
     fail_over(&w);
     w.health[EU] = LEAVING;
     keep_getting(&w, US, 40);
@@ -361,12 +354,11 @@ static uint64_t submit_increment(struct world *w)
     return id;
 }
 
-static void test_never_repeats_an_increment_in_another_region(void **state)
+static void test_never_repeats_an_increment_in_another_region(void **)
 {
     struct shoal_reply reply;
     struct world w;
 
-    (void)state;
     open_world(&w, "eu:1", NULL, "", "us");
     keep_getting(&w, EU, 1);
     w.health[EU] = SILENT;
@@ -378,7 +370,7 @@ static void test_never_repeats_an_increment_in_another_region(void **state)
     close_world(&w);
 }
 
-static void test_waits_for_requests_under_way_when_it_returns(void **state)
+static void test_waits_for_requests_under_way_when_it_returns(void **)
 {
     const struct shoal_request slow = {
         .method = SHOAL_GET,
@@ -390,7 +382,6 @@ static void test_waits_for_requests_under_way_when_it_returns(void **state)
     struct world w;
     uint64_t id;
 
-    (void)state;
     fail_over(&w);
     w.health[EU] = SERVES;
     keep_getting(&w, US, 1);
@@ -412,7 +403,7 @@ static void test_waits_for_requests_under_way_when_it_returns(void **state)
     close_world(&w);
 }
 
-static void test_sends_a_slow_request_to_a_far_node_once(void **state)
+static void test_sends_a_slow_request_to_a_far_node_once(void **)
 {
     const struct shoal_register_request request = {
         .method = SHOAL_REGISTER_ADD, .bucket = {"b", 1}, .key = {"k", 1}, .amount = 1};
@@ -421,7 +412,6 @@ static void test_sends_a_slow_request_to_a_far_node_once(void **state)
     struct world w;
     uint64_t id;
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(round_trips_ms); i++) {
         open_world(&w, "eu:1", NULL, "", "");
         w.round_trip_us[EU] = round_trips_ms[i] * (uint64_t)MS;
@@ -437,7 +427,7 @@ static void test_sends_a_slow_request_to_a_far_node_once(void **state)
     }
 }
 
-static void test_passes_wide_quorums_and_regions_on(void **state)
+static void test_passes_wide_quorums_and_regions_on(void **)
 {
     struct shoal_request request = {.method = SHOAL_GET,
                                     .bucket = {"b", 1},
@@ -448,7 +438,6 @@ static void test_passes_wide_quorums_and_regions_on(void **state)
     struct world w;
     uint64_t id;
 
-    (void)state;
     open_world(&w, "eu:1", NULL, "", "");
     keep_getting(&w, EU, 1);
     assert_int_equal(client_submit(&w.f.client, &request, w.f.now_us, &w.f.effects, &id), 0);

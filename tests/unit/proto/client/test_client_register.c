@@ -59,13 +59,12 @@ static uint64_t caller_of(const struct heard *heard)
     return bytes_load64(id_of(heard)->bytes + 8);
 }
 
-static void test_every_request_goes_to_the_first_owner_of_the_stored_name(void **state)
+static void test_every_request_goes_to_the_first_owner_of_the_stored_name(void **)
 {
     uint8_t room[REGISTER_NAME_SIZE_MAX];
     uint64_t links[NODES];
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     for (char key[] = "a"; key[0] <= 'z'; key[0]++) {
         const struct bytes name = register_name(bytes_of_string("b"), bytes_of_string(key), room);
@@ -79,12 +78,11 @@ static void test_every_request_goes_to_the_first_owner_of_the_stored_name(void *
     finish(&f);
 }
 
-static void test_a_caller_has_one_write_at_a_time_and_growing_ids(void **state)
+static void test_a_caller_has_one_write_at_a_time_and_growing_ids(void **)
 {
     struct heard one, other, next;
     struct fixture f;
 
-    (void)state;
     (void)start_with_one(&f);
     one = send_add(&f, "k");
     other = send_add(&f, "k");
@@ -104,12 +102,11 @@ static void test_a_caller_has_one_write_at_a_time_and_growing_ids(void **state)
 }
 
 /* Each further caller would leave a receipt in the register's record. */
-static void test_a_register_keeps_its_caller_beside_writes_to_others(void **state)
+static void test_a_register_keeps_its_caller_beside_writes_to_others(void **)
 {
     struct heard one, other;
     struct fixture f;
 
-    (void)state;
     (void)start_with_one(&f);
     one = send_add(&f, "k");
     other = send_add(&f, "other");
@@ -120,13 +117,12 @@ static void test_a_register_keeps_its_caller_beside_writes_to_others(void **stat
     finish(&f);
 }
 
-static void test_a_slow_clock_is_corrected_until_a_node_refuses_that(void **state)
+static void test_a_slow_clock_is_corrected_until_a_node_refuses_that(void **)
 {
     const uint64_t now_ms = (epoch_us + SECOND) / 1000, after_ms = now_ms + 3600000;
     struct heard first, heard;
     struct fixture f;
 
-    (void)state;
     (void)start_with_one(&f);
     first = send_add(&f, "k");
     answer_detail(&f, &first, RPC_STALE, "after_ms", after_ms);
@@ -143,7 +139,7 @@ static void test_a_slow_clock_is_corrected_until_a_node_refuses_that(void **stat
     finish(&f);
 }
 
-static void test_a_silent_node_is_left_early_and_its_late_answer_ignored(void **state)
+static void test_a_silent_node_is_left_early_and_its_late_answer_ignored(void **)
 {
     const struct rpc_request *request;
     struct shoal_reply reply;
@@ -151,7 +147,6 @@ static void test_a_silent_node_is_left_early_and_its_late_answer_ignored(void **
     struct heard first;
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     first = send_add(&f, "k");
     wait_us(&f, CLIENT_SILENCE_US + CLIENT_DIVERT_US);
@@ -171,13 +166,12 @@ static void test_a_silent_node_is_left_early_and_its_late_answer_ignored(void **
     finish(&f);
 }
 
-static void test_further_writes_of_one_register_wait_their_turn(void **state)
+static void test_further_writes_of_one_register_wait_their_turn(void **)
 {
     struct shoal_register_request add = request_for(SHOAL_REGISTER_ADD, "k");
     struct heard sent[CLIENT_REGISTER_WRITES_MAX];
     struct fixture f;
 
-    (void)state;
     (void)start_with_one(&f);
     for (unsigned i = 0; i < ARRAY_SIZE(sent); i++)
         sent[i] = send_add(&f, "k");
@@ -195,13 +189,12 @@ static void test_further_writes_of_one_register_wait_their_turn(void **state)
     finish(&f);
 }
 
-static void test_an_answer_without_its_version_is_malformed(void **state)
+static void test_an_answer_without_its_version_is_malformed(void **)
 {
     struct shoal_reply reply;
     struct heard heard;
     struct fixture f;
 
-    (void)state;
     (void)start_with_one(&f);
     heard = send_add(&f, "k");
     answer(&f, heard.link, heard.request.id);
@@ -212,14 +205,13 @@ static void test_an_answer_without_its_version_is_malformed(void **state)
     finish(&f);
 }
 
-static void test_a_condition_that_would_not_be_sent_is_refused(void **state)
+static void test_a_condition_that_would_not_be_sent_is_refused(void **)
 {
     const struct shoal_register_options slips[] = {
         {.version = 3}, {.min = 1}, {.max = 1}, {.condition = SHOAL_IF_MATCH + 1}};
     struct shoal_register_request request = request_for(SHOAL_REGISTER_ADD, "k");
     struct fixture f;
 
-    (void)state;
     start(&f, 1, false);
     for (unsigned i = 0; i < ARRAY_SIZE(slips); i++) {
         request.options = slips[i];
@@ -239,13 +231,12 @@ static void refuse_for_now(struct fixture *f, int64_t retry_after_ms)
     answer_bytes(f, f->heard.link, &buffer);
 }
 
-static void test_a_refusal_that_will_soon_pass_is_repeated_until_the_timeout(void **state)
+static void test_a_refusal_that_will_soon_pass_is_repeated_until_the_timeout(void **)
 {
     struct shoal_reply reply;
     struct heard first;
     struct fixture f;
 
-    (void)state;
     (void)start_with_one(&f);
     first = send_add(&f, "k");
     refuse_for_now(&f, 100);
@@ -276,7 +267,7 @@ static struct shoal_lock *add_lock(struct locks *locks, int64_t wait_ms, uint64_
     return lock;
 }
 
-static void test_a_renewal_overtakes_a_full_handle(void **state)
+static void test_a_renewal_overtakes_a_full_handle(void **)
 {
     const struct shoal_request get = {
         .method = SHOAL_GET,
@@ -284,7 +275,6 @@ static void test_a_renewal_overtakes_a_full_handle(void **state)
         .key = {"k", 1},
         .options = {.set = SHOAL_OPTION_TIMEOUT_MS, .timeout_ms = SHOAL_TIMEOUT_MS_MAX}};
 
-    (void)state;
     for (unsigned connects = 0; connects < 2; connects++) {
         struct fixture f;
         const uint64_t usual = start_with_one(&f);
@@ -312,13 +302,12 @@ static void test_a_renewal_overtakes_a_full_handle(void **state)
     }
 }
 
-static void test_queued_locks_keep_their_limits_and_share_a_failure(void **state)
+static void test_queued_locks_keep_their_limits_and_share_a_failure(void **)
 {
     struct fixture f;
     struct locks locks = {&f.client, &f.effects, NULL};
     struct shoal_lock *first, *hasty;
 
-    (void)state;
     (void)start_with_one(&f);
     first = add_lock(&locks, -1, f.now_us);
     assert_non_null(hear(&f));

@@ -3,12 +3,11 @@
  * What the client machine does when nodes fail it. */
 #include "tests/unit/proto/client/client_rig.h"
 
-static void test_repeats_a_read_elsewhere_when_its_link_breaks(void **state)
+static void test_repeats_a_read_elsewhere_when_its_link_breaks(void **)
 {
     uint64_t links[NODES], id, first;
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     id = submit(&f, SHOAL_GET, "k");
     first = hear(&f) ? f.heard.link : 0;
@@ -21,13 +20,12 @@ static void test_repeats_a_read_elsewhere_when_its_link_breaks(void **state)
     finish(&f);
 }
 
-static void test_repeats_a_write_under_its_request_id_only(void **state)
+static void test_repeats_a_write_under_its_request_id_only(void **)
 {
     uint64_t links[NODES], id, first;
     struct request_id request_id;
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     id = submit(&f, SHOAL_PUT, "k");
     assert_non_null(hear(&f));
@@ -45,7 +43,7 @@ static void test_repeats_a_write_under_its_request_id_only(void **state)
     finish(&f);
 }
 
-static void test_repeats_nothing_that_is_to_be_sent_once(void **state)
+static void test_repeats_nothing_that_is_to_be_sent_once(void **)
 {
     struct shoal_request request = {
         .method = SHOAL_PUT, .bucket = {"b", 1}, .key = {"k", 1}, .once = true};
@@ -53,7 +51,6 @@ static void test_repeats_nothing_that_is_to_be_sent_once(void **state)
     struct shoal_reply reply;
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     assert_int_equal(client_submit(&f.client, &request, f.now_us, &f.effects, &id), 0);
     assert_non_null(hear(&f));
@@ -74,13 +71,12 @@ static void test_repeats_nothing_that_is_to_be_sent_once(void **state)
     finish(&f);
 }
 
-static void test_tries_each_address_of_a_name_before_it_gives_up(void **state)
+static void test_tries_each_address_of_a_name_before_it_gives_up(void **)
 {
     struct fixture f;
     uint64_t id, link;
     unsigned attempt = 0;
 
-    (void)state;
     start(&f, 1, false);
     id = submit(&f, SHOAL_GET, "k");
     for (unsigned i = 0; i < 5; i++) {
@@ -101,12 +97,11 @@ static void test_tries_each_address_of_a_name_before_it_gives_up(void **state)
     finish(&f);
 }
 
-static void test_passes_quickly_over_silent_addresses_of_a_name(void **state)
+static void test_passes_quickly_over_silent_addresses_of_a_name(void **)
 {
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     start(&f, 1, false);
     id = submit(&f, SHOAL_GET, "k");
     for (unsigned accepts = 0; accepts < 2; accepts++) {
@@ -124,13 +119,12 @@ static void test_passes_quickly_over_silent_addresses_of_a_name(void **state)
     finish(&f);
 }
 
-static void test_does_not_blame_a_node_for_a_slow_lookup(void **state)
+static void test_does_not_blame_a_node_for_a_slow_lookup(void **)
 {
     const uint64_t lookup_us = (uint64_t)3 * SECOND;
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     start(&f, 1, false);
     id = submit(&f, SHOAL_GET, "k");
     f.now_us += lookup_us;
@@ -143,12 +137,11 @@ static void test_does_not_blame_a_node_for_a_slow_lookup(void **state)
     finish(&f);
 }
 
-static void test_a_dial_outlasts_a_slow_lookup_in_the_background(void **state)
+static void test_a_dial_outlasts_a_slow_lookup_in_the_background(void **)
 {
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     start(&f, 1, false);
     id = submit(&f, SHOAL_GET, "k");
     link = effect_of(&f, CLIENT_DIAL);
@@ -164,12 +157,11 @@ static void test_a_dial_outlasts_a_slow_lookup_in_the_background(void **state)
     finish(&f);
 }
 
-static void test_two_writes_have_different_request_ids(void **state)
+static void test_two_writes_have_different_request_ids(void **)
 {
     struct fixture f;
     struct request_id request_id;
 
-    (void)state;
     (void)start_with_one(&f);
     (void)submit(&f, SHOAL_PUT, "k");
     request_id = hear(&f)->options.request_id;
@@ -178,13 +170,12 @@ static void test_two_writes_have_different_request_ids(void **state)
     finish(&f);
 }
 
-static void test_a_request_id_begins_with_the_time(void **state)
+static void test_a_request_id_begins_with_the_time(void **)
 {
     struct fixture f;
     struct request_id id;
     uint64_t unix_ms = 0;
 
-    (void)state;
     (void)start_with_one(&f);
     (void)submit(&f, SHOAL_PUT, "k");
     id = hear(&f)->options.request_id;
@@ -194,12 +185,11 @@ static void test_a_request_id_begins_with_the_time(void **state)
     finish(&f);
 }
 
-static void test_repeats_an_unknown_write_after_a_pause(void **state)
+static void test_repeats_an_unknown_write_after_a_pause(void **)
 {
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     link = start_with_one(&f);
     id = submit(&f, SHOAL_PUT, "k");
     answer_error(&f, link, hear(&f)->id, RPC_UNKNOWN);
@@ -212,12 +202,11 @@ static void test_repeats_an_unknown_write_after_a_pause(void **state)
     finish(&f);
 }
 
-static void test_gives_up_repeating_after_some_attempts(void **state)
+static void test_gives_up_repeating_after_some_attempts(void **)
 {
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     link = start_with_one(&f);
     id = submit(&f, SHOAL_GET, "k");
     for (unsigned i = 0; i < PENDING_ATTEMPTS_MAX; i++) {
@@ -229,7 +218,7 @@ static void test_gives_up_repeating_after_some_attempts(void **state)
     finish(&f);
 }
 
-static void test_says_why_it_repeated_until_the_time_was_over(void **state)
+static void test_says_why_it_repeated_until_the_time_was_over(void **)
 {
     const struct shoal_request request = {
         .method = SHOAL_GET,
@@ -240,7 +229,6 @@ static void test_says_why_it_repeated_until_the_time_was_over(void **state)
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     link = start_with_one(&f);
     assert_int_equal(client_submit(&f.client, &request, f.now_us, &f.effects, &id), 0);
     assert_non_null(hear(&f));
@@ -253,12 +241,11 @@ static void test_says_why_it_repeated_until_the_time_was_over(void **state)
     finish(&f);
 }
 
-static void test_a_write_that_was_surely_not_applied_is_no_retry(void **state)
+static void test_a_write_that_was_surely_not_applied_is_no_retry(void **)
 {
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     link = start_with_one(&f);
     id = submit(&f, SHOAL_PUT, "k");
     answer_error(&f, link, hear(&f)->id, RPC_NOT_READY);
@@ -270,12 +257,11 @@ static void test_a_write_that_was_surely_not_applied_is_no_retry(void **state)
     finish(&f);
 }
 
-static void test_asks_another_owner_when_one_is_not_ready(void **state)
+static void test_asks_another_owner_when_one_is_not_ready(void **)
 {
     uint64_t links[NODES], id;
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     id = submit(&f, SHOAL_PUT, "k");
     assert_non_null(hear(&f));
@@ -291,12 +277,11 @@ static void test_asks_another_owner_when_one_is_not_ready(void **state)
     finish(&f);
 }
 
-static void test_leaves_other_errors_to_the_caller(void **state)
+static void test_leaves_other_errors_to_the_caller(void **)
 {
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     link = start_with_one(&f);
     id = submit(&f, SHOAL_PUT, "k");
     answer_error(&f, link, hear(&f)->id, RPC_OVERLOADED);
@@ -304,12 +289,11 @@ static void test_leaves_other_errors_to_the_caller(void **state)
     finish(&f);
 }
 
-static void test_asks_a_silent_node_and_gives_it_up(void **state)
+static void test_asks_a_silent_node_and_gives_it_up(void **)
 {
     uint64_t links[NODES], id, silent;
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     id = submit(&f, SHOAL_PUT, "k");
     assert_non_null(hear(&f));
@@ -327,12 +311,11 @@ static void test_asks_a_silent_node_and_gives_it_up(void **state)
     finish(&f);
 }
 
-static void test_gives_up_all_dropped_idle_links_at_once(void **state)
+static void test_gives_up_all_dropped_idle_links_at_once(void **)
 {
     uint64_t links[NODES];
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     wait_us(&f, CLIENT_IDLE_US);
     (void)submit(&f, SHOAL_PUT, "k");
@@ -342,12 +325,11 @@ static void test_gives_up_all_dropped_idle_links_at_once(void **state)
     finish(&f);
 }
 
-static void test_waits_for_a_slow_node_that_answers_pings(void **state)
+static void test_waits_for_a_slow_node_that_answers_pings(void **)
 {
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     link = start_with_one(&f);
     id = submit(&f, SHOAL_GET, "k");
     const uint32_t msgid = hear(&f)->id;
@@ -361,13 +343,12 @@ static void test_waits_for_a_slow_node_that_answers_pings(void **state)
     finish(&f);
 }
 
-static void test_fails_what_is_late_and_ignores_the_late_answer(void **state)
+static void test_fails_what_is_late_and_ignores_the_late_answer(void **)
 {
     struct fixture f;
     uint64_t link, id;
     uint32_t msgid;
 
-    (void)state;
     link = start_with_one(&f);
     id = submit(&f, SHOAL_PUT, "k");
     msgid = hear(&f)->id;
@@ -382,12 +363,11 @@ static void test_fails_what_is_late_and_ignores_the_late_answer(void **state)
     finish(&f);
 }
 
-static void test_tells_a_node_what_time_is_left(void **state)
+static void test_tells_a_node_what_time_is_left(void **)
 {
     struct fixture f;
     uint64_t link;
 
-    (void)state;
     start(&f, 1, false);
     (void)submit(&f, SHOAL_GET, "k");
     link = effect_of(&f, CLIENT_DIAL);
@@ -398,12 +378,11 @@ static void test_tells_a_node_what_time_is_left(void **state)
     finish(&f);
 }
 
-static void test_says_unreachable_when_every_node_refused_twice(void **state)
+static void test_says_unreachable_when_every_node_refused_twice(void **)
 {
     struct fixture f;
     uint64_t id, link;
 
-    (void)state;
     start(&f, 2, true);
     id = submit(&f, SHOAL_GET, "k");
     for (unsigned i = 0; i < 4; i++) {
@@ -415,7 +394,7 @@ static void test_says_unreachable_when_every_node_refused_twice(void **state)
     finish(&f);
 }
 
-static void test_says_who_failed_when_nobody_could_be_asked(void **state)
+static void test_says_who_failed_when_nobody_could_be_asked(void **)
 {
     const struct shoal_request request = {
         .method = SHOAL_PUT,
@@ -426,7 +405,6 @@ static void test_says_who_failed_when_nobody_could_be_asked(void **state)
     struct fixture f;
     uint64_t link, id;
 
-    (void)state;
     start(&f, 1, false);
     assert_int_equal(client_submit(&f.client, &request, f.now_us, &f.effects, &id), 0);
     for (unsigned i = 0; i < 4; i++) {
@@ -442,12 +420,11 @@ static void test_says_who_failed_when_nobody_could_be_asked(void **state)
     finish(&f);
 }
 
-static void test_passes_over_a_process_that_is_stopped(void **state)
+static void test_passes_over_a_process_that_is_stopped(void **)
 {
     struct fixture f;
     uint64_t id, stopped, link;
 
-    (void)state;
     start(&f, 2, false);
     id = submit(&f, SHOAL_GET, "k");
     stopped = effect_of(&f, CLIENT_DIAL);
@@ -464,12 +441,11 @@ static void test_passes_over_a_process_that_is_stopped(void **state)
     finish(&f);
 }
 
-static void test_hangs_up_on_garbage_and_goes_elsewhere(void **state)
+static void test_hangs_up_on_garbage_and_goes_elsewhere(void **)
 {
     uint64_t links[NODES], id, first;
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     id = submit(&f, SHOAL_GET, "k");
     assert_non_null(hear(&f));

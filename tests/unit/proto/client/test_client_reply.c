@@ -27,12 +27,11 @@ static uint64_t fill(struct buffer *buffer, enum shoal_method method, struct sho
     return fill_as(buffer, method, false, reply);
 }
 
-static void test_a_get_gives_values_context_and_counts(void **state)
+static void test_a_get_gives_values_context_and_counts(void **)
 {
     struct buffer buffer = {0};
     struct shoal_reply reply;
 
-    (void)state;
     rpc_answer_begin(&buffer, 1);
     pack_map(&buffer, 4);
     pack_str(&buffer, "values");
@@ -68,14 +67,13 @@ static void test_a_get_gives_values_context_and_counts(void **state)
     shoal_reply_fini(&reply);
 }
 
-static void test_an_error_gives_code_message_and_details(void **state)
+static void test_an_error_gives_code_message_and_details(void **)
 {
     const struct rpc_details details = {
         .needed = 2, .got = 1, .may_apply = 1, .retry_after_ms = 30};
     struct buffer buffer = {0};
     struct shoal_reply reply;
 
-    (void)state;
     rpc_error_encode(&buffer, 1, RPC_UNAVAILABLE, "too few", &details);
     assert_int_equal(fill(&buffer, SHOAL_PUT, &reply), 0);
     assert_true(reply.failed);
@@ -88,12 +86,11 @@ static void test_an_error_gives_code_message_and_details(void **state)
     shoal_reply_fini(&reply);
 }
 
-static void test_what_is_missing_or_of_another_type_stays_unknown(void **state)
+static void test_what_is_missing_or_of_another_type_stays_unknown(void **)
 {
     struct buffer buffer = {0};
     struct shoal_reply reply;
 
-    (void)state;
     rpc_answer_begin(&buffer, 1);
     pack_map(&buffer, 4);
     pack_str(&buffer, "context");
@@ -137,11 +134,10 @@ static void expect_malformed(struct buffer *buffer, enum shoal_method method, bo
     shoal_reply_fini(&reply);
 }
 
-static void test_an_answer_without_its_values_is_no_not_found(void **state)
+static void test_an_answer_without_its_values_is_no_not_found(void **)
 {
     struct buffer buffer = {0};
 
-    (void)state;
     rpc_answer_begin(&buffer, 1);
     pack_nil(&buffer);
     expect_malformed(&buffer, SHOAL_GET, false);
@@ -157,12 +153,11 @@ static void test_an_answer_without_its_values_is_no_not_found(void **state)
     expect_malformed(&buffer, SHOAL_PUT, false);
 }
 
-static void test_sizes_and_values_are_not_taken_for_each_other(void **state)
+static void test_sizes_and_values_are_not_taken_for_each_other(void **)
 {
     struct buffer buffer = {0};
     struct shoal_reply reply;
 
-    (void)state;
     rpc_answer_begin(&buffer, 1);
     pack_map(&buffer, 2);
     pack_str(&buffer, "siblings");
@@ -191,12 +186,11 @@ static void test_sizes_and_values_are_not_taken_for_each_other(void **state)
     expect_malformed(&buffer, SHOAL_GET, false);
 }
 
-static void test_says_whom_a_request_considered(void **state)
+static void test_says_whom_a_request_considered(void **)
 {
     struct buffer buffer = {0};
     struct shoal_reply reply;
 
-    (void)state;
     rpc_answer_begin(&buffer, 1);
     pack_map(&buffer, 1);
     pack_str(&buffer, "explain");
@@ -222,24 +216,22 @@ static void test_says_whom_a_request_considered(void **state)
     shoal_reply_fini(&reply);
 }
 
-static void test_a_message_cannot_move_the_cursor(void **state)
+static void test_a_message_cannot_move_the_cursor(void **)
 {
     struct buffer buffer = {0};
     struct shoal_reply reply;
 
-    (void)state;
     rpc_error_encode(&buffer, 1, RPC_TIMEOUT, "a\x1b[2Jb\nc", NULL);
     (void)fill(&buffer, SHOAL_GET, &reply);
     assert_string_equal(reply.message, "a?[2Jb?c");
     shoal_reply_fini(&reply);
 }
 
-static void test_a_code_that_is_too_long_is_cut(void **state)
+static void test_a_code_that_is_too_long_is_cut(void **)
 {
     struct buffer buffer = {0};
     struct shoal_reply reply;
 
-    (void)state;
     pack_array(&buffer, 4);
     pack_uint(&buffer, 1);
     pack_uint(&buffer, 1);
@@ -268,22 +260,20 @@ static void assert_reason(enum rpc_error error, const char *message, enum rpc_re
     shoal_reply_fini(&reply);
 }
 
-static void test_the_message_never_gives_the_reason(void **state)
+static void test_the_message_never_gives_the_reason(void **)
 {
     const char *words = "a damaged record may be the last copy of this key";
 
-    (void)state;
     assert_reason(RPC_INCOMPLETE, "other words", REASON_LAST_COPY, "last_copy_damaged");
     assert_reason(RPC_INCOMPLETE, words, REASON_DAMAGED, "damaged");
     assert_reason(RPC_INCOMPLETE, words, REASON_NONE, "");
     assert_reason(RPC_REFUSED, "", REASON_NONE, "");
 }
 
-static void test_a_finished_reply_can_be_finished_again(void **state)
+static void test_a_finished_reply_can_be_finished_again(void **)
 {
     struct shoal_reply reply;
 
-    (void)state;
     reply_init(&reply, SHOAL_PUT);
     reply_fail(&reply, "timeout", REASON_REGION, "node:1", "late");
     assert_string_equal(shoal_reason_of(&reply), "region");

@@ -60,11 +60,10 @@ static int decode(const struct layout *layout, struct route *route)
     return route_decode(route, buffer_bytes(&buffer));
 }
 
-static void test_decodes_a_layout_and_skips_what_it_does_not_know(void **state)
+static void test_decodes_a_layout_and_skips_what_it_does_not_know(void **)
 {
     CLEANUP(route_fini) struct route route = {0};
 
-    (void)state;
     assert_int_equal(decode(&good, &route), 0);
     assert_int_equal(route.version, 7);
     assert_true(route.digest == UINT64_MAX);
@@ -73,13 +72,12 @@ static void test_decodes_a_layout_and_skips_what_it_does_not_know(void **state)
     assert_int_equal(route_owners(&route, bytes_of_string("b"), bytes_of_string("k"))[1], 2);
 }
 
-static void test_takes_the_partition_from_the_topmost_bits(void **state)
+static void test_takes_the_partition_from_the_topmost_bits(void **)
 {
     CLEANUP(route_fini) struct route route = {0};
     struct layout layout = good;
     uint64_t position;
 
-    (void)state;
     layout.partitions = 1024;
     layout.owners_size = 4096;
     assert_int_equal(decode(&layout, &route), 0);
@@ -88,12 +86,11 @@ static void test_takes_the_partition_from_the_topmost_bits(void **state)
                      &route.owners[(position >> 54) * 2]);
 }
 
-static void test_a_single_partition_takes_every_key(void **state)
+static void test_a_single_partition_takes_every_key(void **)
 {
     CLEANUP(route_fini) struct route route = {0};
     struct layout layout = good;
 
-    (void)state;
     layout.partitions = 1;
     layout.owners_size = 4;
     assert_int_equal(decode(&layout, &route), 0);
@@ -109,11 +106,10 @@ static void refuse(struct layout layout)
     assert_int_equal(route.partitions, 0);
 }
 
-static void test_refuses_a_layout_that_does_not_hold_together(void **state)
+static void test_refuses_a_layout_that_does_not_hold_together(void **)
 {
     struct layout layout;
 
-    (void)state;
     layout = good, layout.partitions = 0, refuse(layout);
     layout = good, layout.partitions = 6, layout.owners_size = 24, refuse(layout);
     layout = good, layout.partitions = 1 << 17, refuse(layout);
@@ -126,24 +122,22 @@ static void test_refuses_a_layout_that_does_not_hold_together(void **state)
     layout = good, layout.member_count = 0, refuse(layout);
 }
 
-static void test_keeps_a_member_whose_address_is_not_known(void **state)
+static void test_keeps_a_member_whose_address_is_not_known(void **)
 {
     CLEANUP(route_fini) struct route route = {0};
     struct layout layout = good;
 
-    (void)state;
     layout.address = "";
     assert_int_equal(decode(&layout, &route), 0);
     assert_int_equal(route.node_count, 3);
     assert_string_equal(route.nodes[0].address, "");
 }
 
-static void test_refuses_what_is_no_map(void **state)
+static void test_refuses_what_is_no_map(void **)
 {
     CLEANUP(route_fini) struct route route = {0};
     const uint8_t nil = 0xc0, cut = 0x81;
 
-    (void)state;
     assert_int_equal(route_decode(&route, bytes_of(&nil, 1)), ROUTE_E_MALFORMED);
     assert_int_equal(route_decode(&route, bytes_of(&cut, 1)), ROUTE_E_MALFORMED);
 }

@@ -30,7 +30,7 @@ static void expect_item(struct shoal_typed *typed, enum shoal_item_kind kind, ch
     assert_int_equal(item.expires_ms, expires_ms);
 }
 
-static void test_colliding_types_show_together_and_a_counter_hides_a_value(void **state)
+static void test_colliding_types_show_together_and_a_counter_hides_a_value(void **)
 {
     CLEANUP(shoal_reply_fini)
     struct shoal_reply reply =
@@ -47,7 +47,6 @@ static void test_colliding_types_show_together_and_a_counter_hides_a_value(void 
     struct shoal_typed typed;
     struct shoal_item item;
 
-    (void)state;
     assert_true(shoal_typed_open(&reply, &typed));
     assert_int_equal(typed.type, SHOAL_TYPE_COUNTER);
     assert_int_equal(typed.others, 1 << SHOAL_TYPE_SET | 1 << SHOAL_TYPE_MAP);
@@ -61,7 +60,7 @@ static void test_colliding_types_show_together_and_a_counter_hides_a_value(void 
     assert_false(shoal_typed_next(&typed, &item));
 }
 
-static void test_an_incomplete_answer_is_malformed(void **state)
+static void test_an_incomplete_answer_is_malformed(void **)
 {
     const struct {
         enum shoal_method method;
@@ -76,7 +75,6 @@ static void test_an_incomplete_answer_is_malformed(void **state)
                            "elements\x92\xa1u\x01")},
     };
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
         CLEANUP(shoal_reply_fini)
         struct shoal_reply reply = reply_to(cases[i].method, cases[i].result);
@@ -95,7 +93,7 @@ static int outcome_of(struct shoal_change_request request)
     return edits_pack(&request, &packed, &plain);
 }
 
-static void test_a_change_that_would_lose_a_part_is_refused(void **state)
+static void test_a_change_that_would_lose_a_part_is_refused(void **)
 {
     const struct shoal_edit set = {.action = SHOAL_EDIT_SET}, add = {.action = SHOAL_EDIT_ADD};
     const struct shoal_options retry = {
@@ -115,7 +113,6 @@ static void test_a_change_that_would_lose_a_part_is_refused(void **state)
         {0, {.type = SHOAL_TYPE_SET, .edits = &add, .edit_count = 1, .options = retry}},
     };
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++)
         assert_int_equal(outcome_of(cases[i].request), cases[i].outcome);
 }

@@ -45,14 +45,13 @@ static void answer_number(struct fixture *f, uint32_t id, const char *key, uint6
     answer_bytes(f, f->heard.link, &buffer);
 }
 
-static void test_all_attempts_replace_what_was_read_first(void **state)
+static void test_all_attempts_replace_what_was_read_first(void **)
 {
     struct shoal_request requests[] = {overwrite, overwrite};
     struct shoal_reply reply;
     uint64_t links[NODES];
     struct fixture f;
 
-    (void)state;
     requests[1].method = SHOAL_DELETE;
     requests[1].options.set = SHOAL_OPTION_R;
     for (unsigned i = 0; i < ARRAY_SIZE(requests); i++) {
@@ -72,7 +71,7 @@ static void test_all_attempts_replace_what_was_read_first(void **state)
     }
 }
 
-static void test_an_overwrite_fails_with_its_read_at_any_level(void **state)
+static void test_an_overwrite_fails_with_its_read_at_any_level(void **)
 {
     static const enum consistency levels[] = {CONSISTENCY_NONE, CONSISTENCY_ANY, CONSISTENCY_ONE,
                                               CONSISTENCY_SLOPPY_QUORUM};
@@ -81,7 +80,6 @@ static void test_an_overwrite_fails_with_its_read_at_any_level(void **state)
     struct shoal_reply reply;
     struct fixture f;
 
-    (void)state;
     request.options = (struct shoal_options){.set = SHOAL_OPTION_OVERWRITE, .overwrite = true};
     for (unsigned i = 0; i < ARRAY_SIZE(levels) * ARRAY_SIZE(errors); i++) {
         const enum rpc_error error = errors[i % ARRAY_SIZE(errors)];
@@ -111,7 +109,7 @@ static void expect_sloppy_numbers(const struct fixture *f, enum rpc_method metho
     assert_true(options->pr == 1 && options->pw == 1);
 }
 
-static void test_sloppy_quorum_is_sent_as_the_numbers_that_each_attempt_takes(void **state)
+static void test_sloppy_quorum_is_sent_as_the_numbers_that_each_attempt_takes(void **)
 {
     const uint64_t reads = RPC_OPTION_R | RPC_OPTION_PR, writes = RPC_OPTION_W | RPC_OPTION_PW;
     const struct {
@@ -130,7 +128,6 @@ static void test_sloppy_quorum_is_sent_as_the_numbers_that_each_attempt_takes(vo
         {SHOAL_DROP, 0, false, RPC_OPTION_R | writes}};
     struct fixture f;
 
-    (void)state;
     for (unsigned i = 0; i < 2 * ARRAY_SIZE(cases); i++) {
         typeof(cases[0]) *row = &cases[i / 2];
         struct shoal_request request = {
@@ -157,14 +154,13 @@ static void test_sloppy_quorum_is_sent_as_the_numbers_that_each_attempt_takes(vo
     }
 }
 
-static void test_overwrites_of_one_key_take_turns(void **state)
+static void test_overwrites_of_one_key_take_turns(void **)
 {
     struct shoal_request other_key = overwrite, hurried = overwrite;
     struct shoal_reply reply;
     struct fixture f;
     uint32_t first;
 
-    (void)state;
     other_key.key = shoal_text("other");
     hurried.options.set |= SHOAL_OPTION_TIMEOUT_MS;
     hurried.options.timeout_ms = 10;
@@ -191,11 +187,10 @@ static void test_overwrites_of_one_key_take_turns(void **state)
 }
 
 /* None can be left out. The third gives up in the middle of the line. */
-static void test_overwrites_keep_their_order_through_a_stall(void **state)
+static void test_overwrites_keep_their_order_through_a_stall(void **)
 {
     struct fixture f;
 
-    (void)state;
     (void)start_with_one(&f);
     for (const char *value = "12345"; *value; value++) {
         struct shoal_request request = overwrite;
@@ -218,12 +213,11 @@ static void test_overwrites_keep_their_order_through_a_stall(void **state)
     finish(&f);
 }
 
-static void test_a_delete_that_read_nothing_is_not_sent(void **state)
+static void test_a_delete_that_read_nothing_is_not_sent(void **)
 {
     struct shoal_reply reply;
     struct fixture f;
 
-    (void)state;
     (void)start_with_one(&f);
     (void)submit(&f, SHOAL_DELETE, "k");
     answer_read(&f, NULL);
@@ -241,7 +235,7 @@ static void test_a_delete_that_read_nothing_is_not_sent(void **state)
     finish(&f);
 }
 
-static void test_an_impossible_quorum_is_an_error_even_with_nothing_to_delete(void **state)
+static void test_an_impossible_quorum_is_an_error_even_with_nothing_to_delete(void **)
 {
     const struct shoal_request request = {.method = SHOAL_DELETE,
                                           .bucket = {"b", 1},
@@ -250,7 +244,6 @@ static void test_an_impossible_quorum_is_an_error_even_with_nothing_to_delete(vo
     uint64_t links[NODES];
     struct fixture f;
 
-    (void)state;
     start_with_all(&f, links);
     submit_request(&f, &request);
     answer_read(&f, NULL);
@@ -259,12 +252,11 @@ static void test_an_impossible_quorum_is_an_error_even_with_nothing_to_delete(vo
     finish(&f);
 }
 
-static void test_some_overwrites_are_left_to_the_node(void **state)
+static void test_some_overwrites_are_left_to_the_node(void **)
 {
     struct shoal_request requests[] = {overwrite, overwrite, overwrite, overwrite};
     struct fixture f;
 
-    (void)state;
     requests[0].once = true;
     requests[1].options.set |= SHOAL_OPTION_NODE_READS;
     requests[2].options.set |= SHOAL_OPTION_LWW;
@@ -293,11 +285,10 @@ static void start_with_clock(struct fixture *f, uint64_t delay_us)
         answer(f, f->heard.link, f->heard.request.id);
 }
 
-static void test_a_write_has_a_deadline_if_the_node_told_its_clock(void **state)
+static void test_a_write_has_a_deadline_if_the_node_told_its_clock(void **)
 {
     struct fixture f;
 
-    (void)state;
     start_with_clock(&f, 10000);
     (void)submit(&f, SHOAL_PUT, "k");
     assert_int_equal(hear(&f)->options.deadline_ms, 9000 + SHOAL_TIMEOUT_MS_DEFAULT);
@@ -311,11 +302,10 @@ static void test_a_write_has_a_deadline_if_the_node_told_its_clock(void **state)
     finish(&f);
 }
 
-static void test_asks_for_the_clock_again_after_the_caller_has_slept(void **state)
+static void test_asks_for_the_clock_again_after_the_caller_has_slept(void **)
 {
     struct fixture f;
 
-    (void)state;
     start_with_clock(&f, 60 * SECOND);
     (void)submit(&f, SHOAL_PUT, "k");
     assert_true(hear(&f)->options.clock);
@@ -325,12 +315,11 @@ static void test_asks_for_the_clock_again_after_the_caller_has_slept(void **stat
     finish(&f);
 }
 
-static void test_passes_the_highest_timestamp_on(void **state)
+static void test_passes_the_highest_timestamp_on(void **)
 {
     struct fixture f;
     uint32_t slow;
 
-    (void)state;
     start_with_clock(&f, 0);
     (void)submit(&f, SHOAL_PUT, "k");
     slow = hear(&f)->id;

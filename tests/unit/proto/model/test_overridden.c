@@ -74,7 +74,7 @@ static void check(const struct example *example, bool is_field)
     assert_int_equal(object_compare(&whole, &dropped), OBJECT_EQUAL);
 }
 
-static void test_plain_values(void **state)
+static void test_plain_values(void **)
 {
     static const struct example examples[] = {
         {"the latest wins", 3, {{10, LWW, 0, 0}, {30, LWW, 0, 0}, {20, LWW, 0, 0}}, 2, false},
@@ -92,12 +92,11 @@ static void test_plain_values(void **state)
          false},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(examples); i++)
         check(&examples[i], false);
 }
 
-static void test_fields(void **state)
+static void test_fields(void **)
 {
     static const struct example examples[] = {
         {"the latest wins", 3, {{10, 0, 0, 0}, {30, 0, 0, 0}, {20, 0, 2000, 0}}, 2, false},
@@ -108,7 +107,6 @@ static void test_fields(void **state)
         {"a recent winner", 2, {{10, 0, 0, 0}, {60, 0, 0, 0}}, 3, false},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(examples); i++)
         check(&examples[i], true);
 }

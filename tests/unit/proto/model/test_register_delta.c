@@ -28,11 +28,10 @@ static size_t round_trip(struct bytes base, struct bytes record)
     return delta.size;
 }
 
-static void test_any_mixture_of_old_and_new_bytes_comes_back(void **state)
+static void test_any_mixture_of_old_and_new_bytes_comes_back(void **)
 {
     struct prng prng = {1};
 
-    (void)state;
     for (size_t size = 0; size < 300; size++) {
         CLEANUP(buffer_fini) struct buffer base = {0}, record = {0};
 
@@ -76,19 +75,17 @@ static size_t mean_delta(unsigned writes, uint64_t pause_ms)
     return total / writes;
 }
 
-static void test_a_delta_stays_small_while_receipts_are_dropped(void **state)
+static void test_a_delta_stays_small_while_receipts_are_dropped(void **)
 {
-    (void)state;
     assert_in_range(mean_delta(1000, 1), 1, 200);   /* they are too many */
     assert_in_range(mean_delta(1000, 200), 1, 200); /* they are too old */
 }
 
-static void test_a_delta_fits_only_its_own_base_and_only_whole(void **state)
+static void test_a_delta_fits_only_its_own_base_and_only_whole(void **)
 {
     CLEANUP(buffer_fini) struct buffer base = {0}, delta = {0}, record = {0};
     struct prng prng = {2};
 
-    (void)state;
     append_random(&base, &prng, SIZE);
     assert_true(register_delta_make(buffer_bytes(&base), buffer_bytes(&base), SIZE / 2, &delta));
     for (size_t size = 0; size < delta.size; size++)
@@ -102,12 +99,11 @@ static void test_a_delta_fits_only_its_own_base_and_only_whole(void **state)
     assert_false(register_delta_apply(buffer_bytes(&base), buffer_bytes(&delta), SIZE, &record));
 }
 
-static void test_a_record_that_is_mostly_new_gets_no_delta(void **state)
+static void test_a_record_that_is_mostly_new_gets_no_delta(void **)
 {
     CLEANUP(buffer_fini) struct buffer record = {0}, delta = {0};
     struct prng prng = {3};
 
-    (void)state;
     append_random(&record, &prng, SIZE);
     assert_false(register_delta_make(bytes_of(record.data, SIZE / 4), buffer_bytes(&record),
                                      SIZE / 2, &delta));

@@ -58,9 +58,8 @@ static int compare_scalars(const char *a, const char *b)
     return bytes_compare(term_bytes(&left), term_bytes(&right));
 }
 
-static void test_the_encoding_never_changes(void **state)
+static void test_the_encoding_never_changes(void **)
 {
-    (void)state;
     assert_int_equal(INDEX_RULES, 1);
     assert_string_equal(TERMS("a b c", "{\"c\":true,\"b\":false}"), "01020300");
     assert_string_equal(TERMS("a b", "{\"a\":\"x\\u0000\",\"b\":1}"),
@@ -72,7 +71,7 @@ static void test_the_encoding_never_changes(void **state)
                         "33603ad49f373bd4fa00");
 }
 
-static void test_scalars_sort_by_type_and_then_by_value(void **state)
+static void test_scalars_sort_by_type_and_then_by_value(void **)
 {
     static const char *const ascending[] = {"null",
                                             "false",
@@ -102,7 +101,6 @@ static void test_scalars_sort_by_type_and_then_by_value(void **state)
                                             "\"\\u00e9\"",
                                             "{}"};
 
-    (void)state;
     for (unsigned i = 1; i < ARRAY_SIZE(ascending); i++)
         assert_true(compare_scalars(ascending[i - 1], ascending[i]) < 0);
     assert_int_equal(compare_scalars("1", "1.0"), 0);
@@ -114,19 +112,17 @@ static void test_scalars_sort_by_type_and_then_by_value(void **state)
     assert_int_equal(compare_scalars("\"\\u00e9\"", "\"\xc3\xa9\""), 0);
 }
 
-static void test_long_strings_differ_by_their_digest(void **state)
+static void test_long_strings_differ_by_their_digest(void **)
 {
     char a[256], b[256];
 
-    (void)state;
     (void)sprintf(a, "\"%0200da\"", 0);
     (void)sprintf(b, "\"%0200db\"", 0);
     assert_int_not_equal(compare_scalars(a, b), 0);
 }
 
-static void test_fields_are_found_as_people_write_them(void **state)
+static void test_fields_are_found_as_people_write_them(void **)
 {
-    (void)state;
     assert_string_equal(TERMS("a", "\xEF\xBB\xBF\r\n{\t\"a\" : true }"), "0300");
     assert_string_equal(TERMS("a", "{\"a\":true,\"a\":false}"), "0300");
     assert_string_equal(TERMS("a", "{\"x\":NaN,\"y\":{\"a\":1},\"\\u0061\":true}"), "0300");
@@ -134,7 +130,7 @@ static void test_fields_are_found_as_people_write_them(void **state)
     assert_string_equal(TERMS("a.b", "{\"a\":5}"), "0100");
 }
 
-static void test_a_name_is_found_however_it_is_escaped(void **state)
+static void test_a_name_is_found_however_it_is_escaped(void **)
 {
     static const char *const spellings[][2] = {
         {"a/\"", "\\u0061\\/\\\""}, {"a\\\\", "a\\\\"},
@@ -147,7 +143,6 @@ static void test_a_name_is_found_however_it_is_escaped(void **state)
         {"ö", "\\uf6"}, {"😀", "\\ude00"}, {"😀", "\\ud83e\\ude00"}};
     char json[128];
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(spellings); i++) {
         (void)sprintf(json, "{\"%s\":true}", spellings[i][1]);
         assert_string_equal(TERMS(spellings[i][0], json), "0300");
@@ -167,13 +162,12 @@ static void *count_allocation(size_t size)
 }
 
 /* Jansson takes many times as long to decode a name as the search takes to pass it. */
-static void test_the_escaped_names_of_other_members_are_not_decoded(void **state)
+static void test_the_escaped_names_of_other_members_are_not_decoded(void **)
 {
     static const char json[] =
         "{\"\\u043f\\u043e\\u043b\\u0435\":1,\"\\u0433\\u043e\\u0440\\u0430\":2,"
         "\"\\ud83d\\ude00\":3,\"n\":true,\"роза\":false}";
 
-    (void)state;
     json_set_alloc_funcs(count_allocation, free);
     assert_string_equal(TERMS("n роза", json), "030200");
     assert_int_equal(allocations, 0);
@@ -182,9 +176,8 @@ static void test_the_escaped_names_of_other_members_are_not_decoded(void **state
     json_set_alloc_funcs(malloc, free);
 }
 
-static void test_a_marked_field_has_a_term_for_each_element(void **state)
+static void test_a_marked_field_has_a_term_for_each_element(void **)
 {
-    (void)state;
     assert_string_equal(TERMS("a t[] b", "{\"a\":true,\"t\":[false,true]}"), "03020100 03030100");
     assert_string_equal(TERMS("t[]", "{\"t\":true}"), "0300");
     assert_string_equal(TERMS("t[]", "{\"t\":[]}"), "0100");
@@ -192,12 +185,11 @@ static void test_a_marked_field_has_a_term_for_each_element(void **state)
                         "0300 0200 0100 0300");
 }
 
-static void test_what_no_query_matches_leaves_a_remark(void **state)
+static void test_what_no_query_matches_leaves_a_remark(void **)
 {
     CLEANUP(buffer_fini) struct buffer json = {0};
     char text[512];
 
-    (void)state;
     assert_string_equal(TERMS("a", "[{\"a\":1}]"), "f000");
     assert_string_equal(TERMS("a", ""), "f000");
     assert_string_equal(TERMS("a b", "{\"a\":true,\"b\":[1]}"), "030600 f000");
@@ -215,7 +207,7 @@ static void test_what_no_query_matches_leaves_a_remark(void **state)
 }
 
 /* With quadratic time, any of these would take hours. With recursion, some would crash. */
-static void test_no_value_takes_more_than_linear_time(void **state)
+static void test_no_value_takes_more_than_linear_time(void **)
 {
     static const char *const beginnings[] = {"{\"a\":", "{\"a\":[", "{\"a\":\"", "{\"", "{"};
     static const char *const pieces[] = {"[",  "{\"a\":[", "\\\\", "\\\"",           "\"a\":{",
@@ -225,7 +217,6 @@ static void test_no_value_takes_more_than_linear_time(void **state)
     CLEANUP(buffer_fini) struct buffer json = {0};
     char text[512];
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(beginnings) * ARRAY_SIZE(pieces); i++) {
         const char *beginning = beginnings[i / ARRAY_SIZE(pieces)];
         const struct bytes piece = bytes_of_string(pieces[i % ARRAY_SIZE(pieces)]);
@@ -240,11 +231,10 @@ static void test_no_value_takes_more_than_linear_time(void **state)
     }
 }
 
-static void test_a_field_has_one_normal_form(void **state)
+static void test_a_field_has_one_normal_form(void **)
 {
     static const char *const same[] = {"i[].s", "i.s[]", "i[].s[]"};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(same); i++) {
         CLEANUP(buffer_fini) struct buffer fields = {0};
 
@@ -258,7 +248,7 @@ static void test_a_field_has_one_normal_form(void **state)
     assert_false(index_fields_are_valid(bytes_of_string("\1")));
 }
 
-static void test_malformed_fields_are_refused(void **state)
+static void test_malformed_fields_are_refused(void **)
 {
     static const char *const refused[] = {"",
                                           ".",
@@ -281,7 +271,6 @@ static void test_malformed_fields_are_refused(void **state)
                                           "a.a.a.a.a.a.a.a.a"};
     char longest[INDEX_PATH_SIZE_MAX + 4];
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(refused); i++) {
         CLEANUP(buffer_fini) struct buffer fields = {0};
 
@@ -311,7 +300,7 @@ static bool has(const char *array, const char *element)
 
 #define LONG(end) ("\"0123456789012345678901234567890123456789012345678901234567890123" end "\"")
 
-static void test_an_element_is_found_however_it_is_spelt(void **state)
+static void test_an_element_is_found_however_it_is_spelt(void **)
 {
     static const char *const spellings[] = {"\"ab\"",
                                             "\"a\\u0062\"",
@@ -355,7 +344,6 @@ static void test_an_element_is_found_however_it_is_spelt(void **state)
                                             "true",
                                             "null"};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(spellings); i++) {
         const char *comma = strchr(spellings[i], ',');
 

@@ -22,9 +22,8 @@ static void load(void)
         &rules);
 }
 
-static int reset(void **state)
+static int reset(void **)
 {
-    (void)state;
     rules = (struct register_rules){.wall_ms = NOW_MS,
                                     .purge_delay_ms = 60000,
                                     .epoch = 5,
@@ -94,11 +93,10 @@ static enum register_verdict single(enum register_action action)
     return register_state_apply(&held, &request, &rules).verdict;
 }
 
-static void test_an_intent_blocks_others_until_its_own_unlock(void **state)
+static void test_an_intent_blocks_others_until_its_own_unlock(void **)
 {
     const uint64_t version = run(step_of(STEP_LOCK, ONE)).version;
 
-    (void)state;
     assert_int_equal(run(step_of(STEP_LOCK, ONE)).version, version);
     unlock(OTHER, version);
     assert_false(held.has_value);
@@ -112,22 +110,20 @@ static void test_an_intent_blocks_others_until_its_own_unlock(void **state)
     assert_false(register_state_has_transaction(buffer_bytes(&stored)));
 }
 
-static void test_a_late_copy_of_a_lock_changes_nothing_twice(void **state)
+static void test_a_late_copy_of_a_lock_changes_nothing_twice(void **)
 {
     const uint64_t version = run(step_of(STEP_LOCK, ONE)).version;
 
-    (void)state;
     unlock(ONE, version);
     assert_true(run(step_of(STEP_LOCK, ONE)).version > version);
     unlock(ONE, version);
     assert_true(has_value("1") && held.intent.size == 0);
 }
 
-static void test_a_get_passes_a_check_unless_the_value_has_expired(void **state)
+static void test_a_get_passes_a_check_unless_the_value_has_expired(void **)
 {
     struct step put = step_of(STEP_DECIDE, ONE), check = step_of(STEP_LOCK, OTHER);
 
-    (void)state;
     put.write.ttl_ms = 10;
     check.write = (struct register_request){.action = REGISTER_CHECK};
     assert_true(run(put).committed);
@@ -138,12 +134,11 @@ static void test_a_get_passes_a_check_unless_the_value_has_expired(void **state)
     assert_int_equal(single(REGISTER_GET), REGISTER_BLOCKED);
 }
 
-static void test_a_decision_answers_its_guests_until_it_is_forgotten(void **state)
+static void test_a_decision_answers_its_guests_until_it_is_forgotten(void **)
 {
     CLEANUP(buffer_fini) struct buffer guests = {0};
     struct step decide = step_of(STEP_DECIDE, ONE), ask = step_of(STEP_ASK, ONE);
 
-    (void)state;
     guest_append(&guests, bytes_of_string("ann"), 7);
     guest_append(&guests, bytes_of_string("bob"), 8);
     decide.names = buffer_bytes(&guests);
@@ -159,9 +154,8 @@ static void test_a_decision_answers_its_guests_until_it_is_forgotten(void **stat
     assert_false(register_state_has_transaction(buffer_bytes(&stored)));
 }
 
-static void test_an_attempt_cannot_commit_after_an_ask_or_two_epochs(void **state)
+static void test_an_attempt_cannot_commit_after_an_ask_or_two_epochs(void **)
 {
-    (void)state;
     assert_int_equal(run(step_of(STEP_ASK, ONE)).version, 0);
     assert_int_equal(run(step_of(STEP_DECIDE, ONE)).verdict, REGISTER_AGAIN);
     assert_int_equal(run(step_of(STEP_CONFIRM, ONE)).verdict, REGISTER_AGAIN);
@@ -173,21 +167,19 @@ static void test_an_attempt_cannot_commit_after_an_ask_or_two_epochs(void **stat
 }
 
 /* Without a state, only the clock would refuse this old attempt. */
-static void test_a_fence_outlasts_a_clock_that_goes_back(void **state)
+static void test_a_fence_outlasts_a_clock_that_goes_back(void **)
 {
-    (void)state;
     rules.wall_ms += 2 * rules.purge_delay_ms;
     (void)run(step_of(STEP_ASK, ONE));
     rules.wall_ms = NOW_MS;
     assert_false(run(step_of(STEP_DECIDE, ONE)).committed);
 }
 
-static void test_a_repeated_request_counts_once(void **state)
+static void test_a_repeated_request_counts_once(void **)
 {
     struct step retry = step_of(STEP_DECIDE, OTHER);
     struct register_outcome outcome;
 
-    (void)state;
     assert_true(run(step_of(STEP_DECIDE, ONE)).committed);
     retry.refusal = REGISTER_CONFLICT; /* a guest has seen the first attempt's change */
     outcome = run(retry);

@@ -33,12 +33,11 @@ static bool settle(struct object *object, uint64_t floor)
     return object_trim(object, NULL, FINAL);
 }
 
-static void test_an_entry_goes_once_the_floor_has_passed_its_mark(void **state)
+static void test_an_entry_goes_once_the_floor_has_passed_its_mark(void **)
 {
     OBJECT(object);
     const struct dot entry = mark_first_entry(&object);
 
-    (void)state;
     assert_false(object_trim(&object, NULL, 1000));
     assert_false(settle(&object, FLOOR - 1));
     assert_true(settle(&object, FLOOR));
@@ -46,12 +45,11 @@ static void test_an_entry_goes_once_the_floor_has_passed_its_mark(void **state)
     assert_string_equal(live(&object), "new");
 }
 
-static void test_a_final_mark_drops_its_entry_again_until_it_expires(void **state)
+static void test_a_final_mark_drops_its_entry_again_until_it_expires(void **)
 {
     OBJECT(object);
     OBJECT(older);
 
-    (void)state;
     (void)mark_first_entry(&object);
     object_join(&older, &object);
     assert_true(settle(&object, FLOOR));
@@ -62,12 +60,11 @@ static void test_a_final_mark_drops_its_entry_again_until_it_expires(void **stat
     assert_int_equal(object.clock.count, 1);
 }
 
-static void test_a_mark_says_nothing_about_later_writes_of_its_actor(void **state)
+static void test_a_mark_says_nothing_about_later_writes_of_its_actor(void **)
 {
     OBJECT(object);
     OBJECT(stale);
 
-    (void)state;
     (void)mark_first_entry(&object);
     (void)replace(&object, actor_a, "later");
     object_join(&stale, &object);
@@ -78,30 +75,28 @@ static void test_a_mark_says_nothing_about_later_writes_of_its_actor(void **stat
 }
 
 /* Another copy may still have the first value when the second is removed, too. */
-static void test_an_entry_with_a_value_gets_no_mark(void **state)
+static void test_an_entry_with_a_value_gets_no_mark(void **)
 {
     OBJECT(object);
 
-    (void)state;
     (void)put(&object, NULL, actor_a, "one");
     (void)put(&object, NULL, actor_b, "two");
     object_mark_idle(&object, MARKED);
     assert_int_equal(object.clock.count, 2);
 }
 
-static void test_a_tombstone_keeps_its_version_vector(void **state)
+static void test_a_tombstone_keeps_its_version_vector(void **)
 {
     OBJECT(object);
     CONTEXT(context);
 
-    (void)state;
     (void)replace(&object, actor_a, "old");
     context_of(&context, &object);
     object_delete(&object, &context);
     assert_false(object_trim(&object, &context.clock, FINAL));
 }
 
-static void test_no_context_carries_a_mark(void **state)
+static void test_no_context_carries_a_mark(void **)
 {
     const struct bytes name = bytes_of_string("k");
     CLEANUP(buffer_fini) struct buffer token = {0};
@@ -109,7 +104,6 @@ static void test_no_context_carries_a_mark(void **state)
     OBJECT(object);
     CONTEXT(context);
 
-    (void)state;
     (void)mark_first_entry(&object);
     context_for_client(&context, &object);
     assert_int_equal(context.clock.count, 2);
@@ -120,14 +114,13 @@ static void test_no_context_carries_a_mark(void **state)
     assert_int_equal(context.clock.count, 2);
 }
 
-static void test_contexts_and_objects_cover_each_other_across_a_trim(void **state)
+static void test_contexts_and_objects_cover_each_other_across_a_trim(void **)
 {
     OBJECT(object);
     OBJECT(joined);
     CONTEXT(before);
     CONTEXT(after);
 
-    (void)state;
     (void)mark_first_entry(&object);
     context_of(&before, &object);
     assert_true(trimming_descends(&before.clock, &object.clock));
@@ -142,13 +135,12 @@ static void test_contexts_and_objects_cover_each_other_across_a_trim(void **stat
     assert_false(context_covered(&after, &object));
 }
 
-static void test_a_rescued_record_has_no_marks(void **state)
+static void test_a_rescued_record_has_no_marks(void **)
 {
     CLEANUP(buffer_fini) struct buffer runs = {0};
     CLEANUP(buffer_fini) struct buffer values = {0};
     OBJECT(object);
 
-    (void)state;
     (void)mark_first_entry(&object);
     (void)replace(&object, actor_c, "solo");
     buffer_append_u64(&runs, actor_c.run);
@@ -171,12 +163,11 @@ static struct request_id put_named(struct object *object, struct actor actor, ui
 }
 
 /* Without its trace, a late retry of a replaced write would bring the value back. */
-static void test_the_newest_traces_stay_after_a_trim(void **state)
+static void test_the_newest_traces_stay_after_a_trim(void **)
 {
     OBJECT(object);
     struct request_id id;
 
-    (void)state;
     for (unsigned i = 0; i < 100; i++)
         id = put_named(&object, actor_a, 0);
     (void)put_named(&object, actor_b, 0);
@@ -192,12 +183,11 @@ static void test_the_newest_traces_stay_after_a_trim(void **state)
     assert_int_equal(object_attempts(&object, &id), ATTEMPT_FIRST);
 }
 
-static void test_marks_leave_room_for_those_of_other_owners(void **state)
+static void test_marks_leave_room_for_those_of_other_owners(void **)
 {
     enum { IDLE = 3679, FREE = TRIMMING_ENTRIES_MAX - IDLE - 1 };
     OBJECT(object);
 
-    (void)state;
     (void)replace(&object, actor_a, "one");
     for (uint32_t e = 1; e <= IDLE; e++)
         version_vector_add(&object.clock, (struct dot){{.run = 9, .e = e}, 1});

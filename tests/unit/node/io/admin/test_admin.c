@@ -31,11 +31,10 @@ struct fixture {
     uint64_t asked; /* the snapshot that has to be waited for; 0: none */
 };
 
-static uint64_t ask(struct admin_source *source, unsigned extras)
+static uint64_t ask(struct admin_source *source, unsigned)
 {
     struct fixture *f = CONTAINER_OF(source, struct fixture, source);
 
-    (void)extras;
     return f->asked > 0 ? f->asked++ : 0;
 }
 
@@ -53,9 +52,8 @@ static bool show_ready(struct admin_source *source, char ret_why[static NODE_ERR
     return CONTAINER_OF(source, struct fixture, source)->ready;
 }
 
-static void show_status(struct admin_source *source, struct buffer *json)
+static void show_status(struct admin_source *, struct buffer *json)
 {
-    (void)source;
     buffer_append(json, "{}", 2);
 }
 
@@ -258,7 +256,7 @@ static void test_a_slow_client_is_closed_when_its_time_is_over(void **state)
 }
 
 /* What the driver and the process show is as well-formed as what the core does. */
-static void test_metrics_of_the_driver_are_well_formed(void **state)
+static void test_metrics_of_the_driver_are_well_formed(void **)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
     char fault[EXPOSITION_FAULT_SIZE];
@@ -266,7 +264,6 @@ static void test_metrics_of_the_driver_are_well_formed(void **state)
     struct io_metrics metrics = {.disk = {.free_bytes = 7}};
     struct io_metrics part = {.disk = {.free_bytes = 7, .write_bytes = 3}};
 
-    (void)state;
     histogram_add(&part.turn_us, &histogram_time, 120);
     io_metrics_add(&metrics, &part);
     io_metrics_add(&metrics, &part);

@@ -24,7 +24,7 @@ static bool allowed(const char *settings, bool loopback, const char *host, const
     return admin_host_allowed(&config.node, loopback, &request);
 }
 
-static void test_addresses_and_private_and_own_names_are_allowed(void **state)
+static void test_addresses_and_private_and_own_names_are_allowed(void **)
 {
     static const char *const hosts[] = {"",
                                         "10.0.0.1:7601",
@@ -35,17 +35,15 @@ static void test_addresses_and_private_and_own_names_are_allowed(void **state)
                                         "N1.example.net",
                                         "db.example.net:7601"};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(hosts); i++)
         assert_true(allowed("advertise_client = db.example.net:7401", true, hosts[i], browser));
 }
 
-static void test_other_names_are_for_scrapers_at_an_open_port(void **state)
+static void test_other_names_are_for_scrapers_at_an_open_port(void **)
 {
     static const char *const hosts[] = {"a.example:7601", "127.0.0.1.a.example",
                                         "localhost.a.example", "a.local.example"};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(hosts); i++) {
         assert_true(allowed("", false, hosts[i], scraper));
         assert_false(allowed("", true, hosts[i], scraper));

@@ -51,13 +51,12 @@ static json_int_t field(const json_t *object, const char *name)
     return json_integer_value(json_object_get(object, name));
 }
 
-static void test_rates_and_histograms_add_up_until_they_are_old(void **state)
+static void test_rates_and_histograms_add_up_until_they_are_old(void **)
 {
     static struct cluster_figures cluster;
     CLEANUP(buffer_fini) struct buffer fast = {0}, slow = {0}, gathered = {0};
     json_auto_t *old = NULL;
 
-    (void)state;
     encode(980, 70, &fast);
     encode(20, 7000, &slow);
     gather(1, 0, buffer_bytes(&fast), &gathered);
@@ -78,12 +77,11 @@ static void test_rates_and_histograms_add_up_until_they_are_old(void **state)
     assert_int_equal(field(json_object_get(old, "recent"), "nodes"), 0);
 }
 
-static void test_cut_figures_add_no_request(void **state)
+static void test_cut_figures_add_no_request(void **)
 {
     static struct cluster_figures cluster;
     CLEANUP(buffer_fini) struct buffer bytes = {0};
 
-    (void)state;
     encode(1000, 70, &bytes);
     for (size_t size = 0; size < bytes.size; size++) {
         CLEANUP(buffer_fini) struct buffer gathered = {0};
@@ -101,7 +99,7 @@ static void test_cut_figures_add_no_request(void **state)
 
 /* Two members have run for 30 hours, longer than this machine. Each serves 5 gets a second with a
  * quarter of a core. The dashboard is open for the last hour. */
-static void test_a_day_has_the_rates_of_all_members(void **state)
+static void test_a_day_has_the_rates_of_all_members(void **)
 {
     enum { HOUR_MS = 3600000, EVERY_MS = 50000, BOOT_MS = 28 * HOUR_MS };
     static struct cluster_figures cluster;
@@ -111,7 +109,6 @@ static void test_a_day_has_the_rates_of_all_members(void **state)
     const json_t *day, *interval;
     size_t back;
 
-    (void)state;
     for (uint64_t ms = 1000; ms < 30 * HOUR_MS; ms += EVERY_MS) {
         CLEANUP(buffer_fini) struct buffer bytes = {0}, gathered = {0};
 
@@ -141,7 +138,7 @@ static void test_a_day_has_the_rates_of_all_members(void **state)
 
 /* Member 1 has served one get a second for ten minutes. Member 2 sends the same figures without
  * their last part. */
-static void test_levels_cover_five_minutes_and_count_only_if_whole(void **state)
+static void test_levels_cover_five_minutes_and_count_only_if_whole(void **)
 {
     static struct cluster_figures cluster;
     static struct figures figures;
@@ -151,7 +148,6 @@ static void test_levels_cover_five_minutes_and_count_only_if_whole(void **state)
     const json_t *row;
     size_t levels_size;
 
-    (void)state;
     for (uint64_t ms = 1000; ms <= 611000; ms += TIMELINE_STEP_MS) {
         metrics.counters.levels.of[1][LEVEL_READS] = ms / 1000;
         figures_add(&figures, &metrics, &(struct figures_host){0}, ms);
@@ -198,13 +194,12 @@ static void assert_register_seconds(const json_t *sum, json_int_t seconds)
     assert_int_equal(field(row, "writes"), 2 * seconds);
 }
 
-static void test_registers_count_for_the_same_nodes_and_time_as_levels(void **state)
+static void test_registers_count_for_the_same_nodes_and_time_as_levels(void **)
 {
     static struct cluster_figures cluster;
     CLEANUP(buffer_fini) struct buffer both = {0}, alone = {0}, restarted = {0};
     json_auto_t *of_both = NULL, *of_one = NULL, *after_restart = NULL;
 
-    (void)state;
     gather_registers(1, 600000, 1000, &both);
     gather_registers(2, 100000, 1000, &both);
     of_both = shown(&cluster, &both, NOW_MS);
@@ -222,21 +217,19 @@ static void test_registers_count_for_the_same_nodes_and_time_as_levels(void **st
         field(json_array_get(json_object_get(after_restart, "figures"), 1), "uptime_ms"), 10000);
 }
 
-static void test_the_gauges_keep_the_positions_that_they_have_in_0_15(void **state)
+static void test_the_gauges_keep_the_positions_that_they_have_in_0_15(void **)
 {
-    (void)state;
     assert_int_equal(GAUGE_MEMORY_MAX, 4);
     assert_int_equal(GAUGE_LAYOUT_VERSION, 15);
     assert_int_equal(GAUGE_LINKS, 16);
     assert_int_equal(GAUGE_INDEXES_BUILDING, 58);
 }
 
-static void test_work_stands_still_until_a_record_moves(void **state)
+static void test_work_stands_still_until_a_record_moves(void **)
 {
     static struct figures figures;
     static struct metrics metrics;
 
-    (void)state;
     metrics.repair.of[REPORT_UNCOPIED] = 5;
     figures_add(&figures, &metrics, &(struct figures_host){0}, 1000);
     figures_add(&figures, &metrics, &(struct figures_host){0}, 9000);

@@ -29,9 +29,8 @@ static void assert_path(const char *text, bool head, const char *path)
     assert_true(bytes_equal(request.path, bytes_of_string(path)));
 }
 
-static void test_gets_and_heads_are_read(void **state)
+static void test_gets_and_heads_are_read(void **)
 {
-    (void)state;
     assert_path("GET / HTTP/1.1\r\n" HOST "\r\n", false, "/");
     assert_path("HEAD /readyz HTTP/1.1\r\nhOsT:a\r\n\r\n", true, "/readyz");
     assert_path("GET /metrics?name[]=x HTTP/1.1\r\n" HOST "Accept: */*\r\n\r\n", false, "/metrics");
@@ -42,7 +41,7 @@ static void test_gets_and_heads_are_read(void **state)
                 "/");
 }
 
-static void test_what_is_wrong_is_refused_with_its_status(void **state)
+static void test_what_is_wrong_is_refused_with_its_status(void **)
 {
     static const struct {
         const char *text;
@@ -78,7 +77,6 @@ static void test_what_is_wrong_is_refused_with_its_status(void **state)
         {"GET / HTTP/1.1\r\n" HOST "transfer-encoding: chunked\r\n", HTTP_BODY_NOT_ALLOWED},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
         struct http_request request;
         int found = outcome(cases[i].text, &request);
@@ -88,13 +86,12 @@ static void test_what_is_wrong_is_refused_with_its_status(void **state)
     }
 }
 
-static void test_a_request_may_come_a_byte_at_a_time(void **state)
+static void test_a_request_may_come_a_byte_at_a_time(void **)
 {
     static const char text[] = "\r\nGET /metrics HTTP/1.1\r\n" HOST "Accept: text/plain\r\n\r\n";
     struct http_request request;
     enum http_status status;
 
-    (void)state;
     for (size_t size = 0; size < strlen(text); size++) {
         CLEANUP(mem_freep) uint8_t *copy = mem_copy(text, size);
 
@@ -103,13 +100,12 @@ static void test_a_request_may_come_a_byte_at_a_time(void **state)
     assert_path(text, false, "/metrics");
 }
 
-static void test_a_head_without_end_is_too_large(void **state)
+static void test_a_head_without_end_is_too_large(void **)
 {
     CLEANUP(buffer_fini) struct buffer text = {0};
     struct http_request request;
     enum http_status status = HTTP_OK;
 
-    (void)state;
     buffer_append(&text, "GET /", 5);
     while (text.size < HTTP_HEAD_SIZE_MAX - 1)
         buffer_append_u8(&text, 'a');
@@ -126,7 +122,7 @@ static void test_a_head_without_end_is_too_large(void **state)
     assert_int_equal(status, HTTP_TOO_LARGE);
 }
 
-static void test_answers_are_well_formed(void **state)
+static void test_answers_are_well_formed(void **)
 {
     const struct http_answer whole = {.status = HTTP_UNAVAILABLE,
                                       .type = "text/plain",
@@ -143,7 +139,6 @@ static void test_answers_are_well_formed(void **state)
     CLEANUP(buffer_fini) struct buffer first = {0};
     CLEANUP(buffer_fini) struct buffer second = {0};
 
-    (void)state;
     head.head = true;
     http_answer_append(&whole, &first);
     assert_true(bytes_equal(buffer_bytes(&first), bytes_of_string(expected)));

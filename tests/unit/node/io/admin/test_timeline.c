@@ -13,14 +13,13 @@ static json_int_t field(const json_t *intervals, size_t back, const char *name)
     return json_integer_value(json_object_get(json_array_get(intervals, back), name));
 }
 
-static void test_the_last_intervals_show_only_their_own_requests(void **state)
+static void test_the_last_intervals_show_only_their_own_requests(void **)
 {
     static struct timeline timeline;
     static struct counters counters;
     CLEANUP(buffer_fini) struct buffer packed = {0};
     json_auto_t *intervals = NULL;
 
-    (void)state;
     for (uint64_t step = 1; step <= 400; step++) {
         counters.requests[RPC_GET][RPC_OK] += step;
         counters.requests[RPC_PUT][RPC_OVERLOADED] += 2;
@@ -49,14 +48,13 @@ static void test_the_last_intervals_show_only_their_own_requests(void **state)
     assert_int_equal(field(intervals, 0, "write_p50_us"), 0);
 }
 
-static void test_every_method_counts_once(void **state)
+static void test_every_method_counts_once(void **)
 {
     static struct timeline timeline;
     static struct counters counters;
     struct timeline_interval interval;
     const uint64_t *of = interval.counts.of;
 
-    (void)state;
     timeline_add(&timeline, &counters, 0, 0, 0);
     for (enum rpc_method method = RPC_NO_METHOD; method < RPC_METHOD_END; method++) {
         counters.requests[method][RPC_UNAVAILABLE]++;

@@ -527,12 +527,11 @@ static void test_actions_are_told_from_settings(void **state)
     assert_true(fixture->config.node.insecure);
 }
 
-static void test_values_have_one_reading(void **state)
+static void test_values_have_one_reading(void **)
 {
     char text[VALUE_TEXT_SIZE];
     uint64_t value;
 
-    (void)state;
     assert_true(value_size("8MiB", &value));
     assert_int_equal(value, 8 << 20);
     assert_true(value_size("17", &value));
@@ -565,9 +564,8 @@ static void test_values_have_one_reading(void **state)
     assert_string_equal(text, "1500 ms");
 }
 
-static void test_distance_counts_letters_that_differ(void **state)
+static void test_distance_counts_letters_that_differ(void **)
 {
-    (void)state;
     assert_int_equal(word_distance("seed", "seed"), 0);
     assert_int_equal(word_distance("sed", "seed"), 1);
     assert_int_equal(word_distance("", "seed"), 4);
@@ -575,12 +573,11 @@ static void test_distance_counts_letters_that_differ(void **state)
     assert_int_equal(word_distance("kitten", "sitting"), 3);
 }
 
-static void test_a_set_tells_all_settings_and_the_buckets_apart(void **state)
+static void test_a_set_tells_all_settings_and_the_buckets_apart(void **)
 {
     setting_set set = (setting_set)1 << SETTINGS_BUCKETS;
     unsigned count = 0;
 
-    (void)state;
     for (; setting_at(count); count++)
         set |= setting_bit(setting_at(count)->key);
     assert_int_equal(BITS_COUNT(set), count + 1);

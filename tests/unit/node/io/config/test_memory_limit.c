@@ -112,9 +112,8 @@ static void test_version_1_counts_by_its_memory_controller(void **state)
     assert_int_equal(memory_limit_of(f->root, "4:memory:/x\n", MEMORY), MEMORY);
 }
 
-static void test_the_limit_of_this_process_is_no_nonsense(void **state)
+static void test_the_limit_of_this_process_is_no_nonsense(void **)
 {
-    (void)state;
     assert_in_range(memory_limit_read(1), 16 * MIB, UINT64_C(1) << 50);
 }
 

@@ -41,9 +41,8 @@ struct fixture {
 static atomic_int sync_error;
 static atomic_uint syncs;
 
-int fdatasync(int fildes)
+int fdatasync(int)
 {
-    (void)fildes;
     atomic_fetch_add(&syncs, 1);
     errno = atomic_load(&sync_error);
     return errno ? -1 : 0;
@@ -67,9 +66,8 @@ int posix_fadvise(int fd, off_t offset, off_t len, int advise)
 
 static atomic_int directory_error;
 
-int fsync(int fd)
+int fsync(int)
 {
-    (void)fd;
     errno = atomic_load(&directory_error);
     return errno ? -1 : 0;
 }

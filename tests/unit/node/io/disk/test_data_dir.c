@@ -22,9 +22,8 @@
 
 static unsigned full_for; /* so many more syncs find no room */
 
-int fsync(int fd)
+int fsync(int)
 {
-    (void)fd;
     errno = ENOSPC;
     return full_for > 0 && full_for-- ? -1 : 0;
 }
@@ -305,9 +304,8 @@ static void test_a_secret_that_cannot_be_written_leaves_no_file(void **state)
     /* That nothing else is left either is seen when the directory is removed. */
 }
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     return hash_start();
 }
 

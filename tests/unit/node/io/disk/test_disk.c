@@ -508,9 +508,8 @@ enum { PIECE = 2 << 20 }; /* as in unsaved_pages.c */
 
 static unsigned dropped_pieces;
 
-static void count_drop(int fd)
+static void count_drop(int)
 {
-    (void)fd;
     dropped_pieces++;
 }
 

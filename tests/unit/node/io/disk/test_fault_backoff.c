@@ -25,31 +25,28 @@ static uint64_t pause_ms_after(struct loop *loop, uint64_t calm_ms)
     return loop->now_ms - fault_ms;
 }
 
-static void test_rare_faults_cost_a_short_pause_each(void **state)
+static void test_rare_faults_cost_a_short_pause_each(void **)
 {
     struct loop loop = {0};
 
-    (void)state;
     assert_int_equal(pause_ms_after(&loop, 1), 250);
     for (unsigned i = 0; i < 10; i++)
         assert_int_equal(pause_ms_after(&loop, 5000), 250);
 }
 
-static void test_constant_eviction_stalls_the_loop_once_a_minute(void **state)
+static void test_constant_eviction_stalls_the_loop_once_a_minute(void **)
 {
     static const uint64_t pauses_ms[] = {250, 1000, 4000, 16000, 64000, 64000, 64000};
     struct loop loop = {.now_ms = 1000000};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(pauses_ms); i++)
         assert_int_equal(pause_ms_after(&loop, i % 2 ? 4999 : 0), pauses_ms[i]);
 }
 
-static void test_the_pause_shrinks_with_the_time_that_had_no_fault(void **state)
+static void test_the_pause_shrinks_with_the_time_that_had_no_fault(void **)
 {
     struct loop loop = {0};
 
-    (void)state;
     for (unsigned i = 0; i < 10; i++)
         (void)pause_ms_after(&loop, 1);
     assert_int_equal(pause_ms_after(&loop, 5000), 16000);

@@ -100,12 +100,11 @@ static void test_a_file_that_was_cut_off_ends_nothing(void **state)
     assert_true(reads(fixture, 5, "there"));
 }
 
-static void test_what_cannot_be_mapped_is_not_known(void **state)
+static void test_what_cannot_be_mapped_is_not_known(void **)
 {
     struct mapped_segment mapped;
     uint8_t byte;
 
-    (void)state;
     mapped_segment_open(&mapped, -1, SIZE);
     mapped_segment_mark_resident(&mapped, 0, SIZE);
     assert_false(mapped_segment_read(&mapped, 0, 1, &byte));

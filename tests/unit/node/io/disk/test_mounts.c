@@ -40,7 +40,7 @@ static struct mount_results judge(const char *path, int64_t id, bool in_image)
     return mounts_judge(table, (struct mount_query){path, id, in_image});
 }
 
-static void test_a_mount_is_judged_alike_by_its_id_and_by_its_path(void **state)
+static void test_a_mount_is_judged_alike_by_its_id_and_by_its_path(void **)
 {
     static const struct {
         const char *path;
@@ -66,7 +66,6 @@ static void test_a_mount_is_judged_alike_by_its_id_and_by_its_path(void **state)
         {"/var/tmp/disk/a", 36, NULL, NULL},
     };
 
-    (void)state;
     for (unsigned i = 0; i < 2 * ARRAY_SIZE(cases); i++) {
         const char *loss = cases[i / 2].loss, *option = cases[i / 2].option;
         const struct mount_results results =
@@ -79,13 +78,12 @@ static void test_a_mount_is_judged_alike_by_its_id_and_by_its_path(void **state)
     }
 }
 
-static void test_syncs_are_known_to_work_only_on_local_disks(void **state)
+static void test_syncs_are_known_to_work_only_on_local_disks(void **)
 {
     static const char *const local[] = {"/var/lib/shoal", "/data/disk", "/claim", "/pod"};
     static const char *const others[] = {"/fuse",  "/nfs",  "/shared",  "/named",   "/future",
                                          "/layer", "/zram", "/dev/shm", "/rootless"};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(local); i++)
         assert_int_equal(judge(local[i], -1, false).barriers.outcome, CHECK_PASSED);
     for (unsigned i = 0; i < ARRAY_SIZE(others); i++)
@@ -93,19 +91,17 @@ static void test_syncs_are_known_to_work_only_on_local_disks(void **state)
     assert_non_null(strstr(judge("/nfs", -1, false).barriers.text, "nfs4"));
 }
 
-static void test_the_root_of_the_image_is_a_layer_whatever_its_type(void **state)
+static void test_the_root_of_the_image_is_a_layer_whatever_its_type(void **)
 {
-    (void)state;
     assert_int_equal(judge("/var/lib/shoal", 21, true).lasting.outcome, CHECK_FAILED);
     assert_int_equal(judge("/claim/a", 27, true).lasting.outcome, CHECK_PASSED);
 }
 
-static void test_a_mount_that_is_not_listed_does_not_pass(void **state)
+static void test_a_mount_that_is_not_listed_does_not_pass(void **)
 {
     const struct mount_results all[] = {judge("/var/lib/shoal", 99, false),
                                         mounts_judge("", (struct mount_query){"/a", -1, false})};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(all); i++) {
         assert_int_equal(all[i].lasting.outcome, CHECK_UNSEEN);
         assert_int_equal(all[i].barriers.outcome, CHECK_UNSEEN);

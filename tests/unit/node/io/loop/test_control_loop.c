@@ -58,9 +58,8 @@ void control_step(struct control *control, const struct event *event, struct eff
         add(effects, (struct effect){.kind = EFFECT_STOPPED}, "");
 }
 
-void control_note_aside(struct control *control, bool has_aside)
+void control_note_aside(struct control *, bool has_aside)
 {
-    (void)control;
     assert_false(has_aside);
 }
 
@@ -69,12 +68,9 @@ uint64_t control_wake_ms(const struct control *control)
     return control->wake_ms;
 }
 
-bool control_allows_keys(const struct control *control, const uint32_t *ids, unsigned count,
+bool control_allows_keys(const struct control *, const uint32_t *, unsigned,
                          char ret_why[static NODE_ERROR_SIZE])
 {
-    (void)control;
-    (void)ids;
-    (void)count;
     ret_why[0] = '\0';
     return true;
 }
@@ -159,9 +155,8 @@ static void test_datagrams_and_notes_come_and_go(void **state)
     assert_int_equal(fixture->mails[MAIL_END], 0);
 }
 
-static void on_stop(struct control *control, const struct event *event, struct effects *effects)
+static void on_stop(struct control *control, const struct event *event, struct effects *)
 {
-    (void)effects;
     if (event->kind == EVENT_TICK && control->ticks == 1)
         (void)raise(SIGTERM);
     control->done = event->kind == EVENT_STOP;
@@ -228,9 +223,8 @@ static void test_a_second_signal_or_time_ends_what_hangs(void **state)
     assert_int_equal(run(fixture, on_stop), 0);
 }
 
-static void on_hangup(struct control *control, const struct event *event, struct effects *effects)
+static void on_hangup(struct control *control, const struct event *event, struct effects *)
 {
-    (void)effects;
     if (event->kind == EVENT_TICK && control->ticks == 1)
         (void)raise(SIGHUP);
     control->done = control->ticks == 5;
@@ -245,11 +239,10 @@ static void test_a_hangup_ends_nothing(void **state)
     assert_int_equal(fixture->mails[MAIL_KEYS], 0); /* an insecure node has none to read */
 }
 
-static void on_replace(struct control *control, const struct event *event, struct effects *effects)
+static void on_replace(struct control *, const struct event *event, struct effects *effects)
 {
     if (event->kind != EVENT_TICK)
         return;
-    (void)control;
     add(effects, (struct effect){.kind = EFFECT_FILE_REPLACE, .file = NODE_FILE_CLUSTER}, "text");
     add(effects, (struct effect){.kind = EFFECT_TELL, .to = MACHINE_LOOP}, "lie");
 }
@@ -263,9 +256,8 @@ static void test_a_file_that_cannot_be_replaced_ends_all_first(void **state)
     assert_int_equal(fixture->mails[MAIL_END], 1);
 }
 
-static void on_nothing(struct control *control, const struct event *event, struct effects *effects)
+static void on_nothing(struct control *control, const struct event *event, struct effects *)
 {
-    (void)effects;
     if (event->kind == EVENT_START)
         mailbox_post(&control->loop->mailbox,
                      &(struct mail){.kind = MAIL_ENDED, .from = MACHINE_LOOP, .code = 3});

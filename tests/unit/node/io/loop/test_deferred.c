@@ -33,11 +33,10 @@ static uint64_t next(struct deferred *deferred, uint64_t written, uint64_t synce
     return to;
 }
 
-static void test_waits_for_its_write(void **state)
+static void test_waits_for_its_write(void **)
 {
     struct deferred deferred = {0};
 
-    (void)state;
     add(&deferred, 1, 5, false);
     assert_int_equal(next(&deferred, 4, 0), 0);
     assert_int_equal(next(&deferred, 5, 0), 1);
@@ -45,22 +44,20 @@ static void test_waits_for_its_write(void **state)
     deferred_fini(&deferred);
 }
 
-static void test_written_is_not_synced(void **state)
+static void test_written_is_not_synced(void **)
 {
     struct deferred deferred = {0};
 
-    (void)state;
     add(&deferred, 1, 5, true);
     assert_int_equal(next(&deferred, 9, 4), 0);
     assert_int_equal(next(&deferred, 9, 5), 1);
     deferred_fini(&deferred);
 }
 
-static void test_wants_a_sync_only_for_what_is_written(void **state)
+static void test_wants_a_sync_only_for_what_is_written(void **)
 {
     struct deferred deferred = {0};
 
-    (void)state;
     add(&deferred, 1, 5, false);
     assert_false(deferred_wants_sync(&deferred, 9));
     add(&deferred, 2, 7, true);
@@ -69,11 +66,10 @@ static void test_wants_a_sync_only_for_what_is_written(void **state)
     deferred_fini(&deferred);
 }
 
-static void test_what_is_ready_together_keeps_its_order(void **state)
+static void test_what_is_ready_together_keeps_its_order(void **)
 {
     struct deferred deferred = {0};
 
-    (void)state;
     add(&deferred, 1, 7, false);
     add(&deferred, 2, 5, true);
     add(&deferred, 3, 6, false);
@@ -84,7 +80,7 @@ static void test_what_is_ready_together_keeps_its_order(void **state)
     deferred_fini(&deferred);
 }
 
-static void test_random_effects_come_out_once_and_not_early(void **state)
+static void test_random_effects_come_out_once_and_not_early(void **)
 {
     struct prng prng = {.state = 42};
     struct {
@@ -94,7 +90,6 @@ static void test_random_effects_come_out_once_and_not_early(void **state)
     struct deferred deferred = {0};
     uint64_t written = 0, synced = 0, count = 0;
 
-    (void)state;
     for (unsigned i = 1; i <= HELD_MAX; i++) {
         model[i].write = written + 1 + prng_below(&prng, 8);
         model[i].synced = prng_chance(&prng, 500000);
@@ -115,12 +110,11 @@ static void test_random_effects_come_out_once_and_not_early(void **state)
     deferred_fini(&deferred);
 }
 
-static void test_knows_what_the_last_send_to_a_client_waits_for(void **state)
+static void test_knows_what_the_last_send_to_a_client_waits_for(void **)
 {
     struct deferred deferred = {0};
     struct after after;
 
-    (void)state;
     add(&deferred, 1, 7, false);
     add(&deferred, 1, 5, true);
     add(&deferred, 2, 9, true);
@@ -132,7 +126,7 @@ static void test_knows_what_the_last_send_to_a_client_waits_for(void **state)
     deferred_fini(&deferred);
 }
 
-static void test_a_dropped_queue_still_closes_clients(void **state)
+static void test_a_dropped_queue_still_closes_clients(void **)
 {
     struct effect close = {
         .kind = EFFECT_CLIENT_CLOSE, .to = 7, .after = {.write = 5, .synced = true}};
@@ -140,7 +134,6 @@ static void test_a_dropped_queue_still_closes_clients(void **state)
     const struct effect *ready;
     struct bytes bytes;
 
-    (void)state;
     add(&deferred, 7, 5, true);
     add(&deferred, 7, 6, false);
     deferred_add(&deferred, &close, bytes_of(NULL, 0));
@@ -151,12 +144,11 @@ static void test_a_dropped_queue_still_closes_clients(void **state)
     deferred_fini(&deferred);
 }
 
-static void test_what_is_added_meanwhile_disturbs_nobody(void **state)
+static void test_what_is_added_meanwhile_disturbs_nobody(void **)
 {
     struct deferred deferred = {0};
     uint64_t to;
 
-    (void)state;
     for (uint64_t i = 1; i <= HELD_MAX; i++)
         add(&deferred, i, 5, i % 2);
     for (to = 1; to <= HELD_MAX; to++) {

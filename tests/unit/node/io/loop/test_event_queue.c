@@ -31,13 +31,12 @@ static void pop(struct event_queue *queue, uint64_t number)
     assert_true(bytes_equal(event.bytes, bytes_of(bytes, number % MIXED)));
 }
 
-static void test_events_keep_their_order_and_their_bytes(void **state)
+static void test_events_keep_their_order_and_their_bytes(void **)
 {
     struct event_queue queue = {0};
     struct event event;
     uint64_t pushed = 0, popped = 0;
 
-    (void)state;
     for (unsigned round = 1; round < ROUNDS; round++) {
         for (unsigned i = 0; i < round; i++)
             push(&queue, pushed++);

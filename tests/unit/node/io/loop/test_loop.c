@@ -93,17 +93,15 @@ bool node_refuses(const struct node *node)
     return node->refuses;
 }
 
-uint64_t node_intake_bytes(const struct node *node)
+uint64_t node_intake_bytes(const struct node *)
 {
-    (void)node;
     return UINT64_MAX;
 }
 
-const struct buffer_limits *node_buffer_limits(const struct node *node)
+const struct buffer_limits *node_buffer_limits(const struct node *)
 {
     static struct buffer_limits limits;
 
-    (void)node;
     limits = buffer_limits_of(&(struct node_config){.loops = 1}, 0);
     return &limits;
 }
@@ -267,9 +265,8 @@ static void test_the_loop_does_not_wait_while_something_is_to_be_read(void **sta
     assert_int_equal(fixture->node.seen[EVENT_DISK_READ], 1);
 }
 
-static void on_work(struct node *node, const struct event *event, struct effects *effects)
+static void on_work(struct node *node, const struct event *event, struct effects *)
 {
-    (void)effects;
     node->wake_ms = UINT64_MAX; /* nothing else would end the wait */
     if (event->kind == EVENT_TURN_END)
         assert_false(event->again);
@@ -285,9 +282,8 @@ static void test_turns_follow_each_other_while_there_is_work(void **state)
     assert_in_range(fixture->node.seen[EVENT_TURN_END], 10, 12);
 }
 
-static void on_first_event(struct node *node, const struct event *event, struct effects *effects)
+static void on_first_event(struct node *node, const struct event *event, struct effects *)
 {
-    (void)effects;
     if (event->kind == EVENT_START)
         assert_true(event->busy_us < event->now_ms * 1000 / 2);
     node->done = true;
@@ -437,12 +433,11 @@ static void test_mail_arrives_in_order(void **state)
     assert_true(fixture->node.closed);
 }
 
-static void on_end(struct node *node, const struct event *event, struct effects *effects)
+static void on_end(struct node *node, const struct event *event, struct effects *)
 {
     if (event->kind != EVENT_CLIENT_BYTES)
         return;
     mailbox_post(&node->loop->mailbox, &(struct mail){.kind = MAIL_END});
-    (void)effects;
 }
 
 static void test_an_order_ends_it_without_its_core(void **state)
@@ -478,14 +473,13 @@ static void test_a_paused_client_is_not_read(void **state)
     assert_int_equal(run(fixture, on_pause), 0);
 }
 
-static void on_refuse(struct node *node, const struct event *event, struct effects *effects)
+static void on_refuse(struct node *node, const struct event *event, struct effects *)
 {
     if (event->kind != EVENT_TICK)
         return;
     assert_int_equal(node->loop->clients.connections.curbed, node->refuses);
     node->refuses = node->ticks % 2 == 0;
     node->done = node->ticks == 5;
-    (void)effects;
 }
 
 static void test_clients_are_curbed_while_the_core_refuses(void **state)

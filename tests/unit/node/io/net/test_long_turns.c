@@ -29,13 +29,12 @@ static void on_event(struct feed *feed, struct event *event)
     counts->down += event->kind == EVENT_LINK_DOWN;
 }
 
-static void test_a_timer_counts_from_its_start(void **state)
+static void test_a_timer_counts_from_its_start(void **)
 {
     struct ev_loop *loop = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV);
     ev_timer timer = {0};
     double before;
 
-    (void)state;
     stand_still(50);
     before = ev_time();
     timer_start(loop, &timer, 1.);
@@ -43,7 +42,7 @@ static void test_a_timer_counts_from_its_start(void **state)
     ev_loop_destroy(loop);
 }
 
-static void test_dial_and_handshake_outlast_long_turns(void **state)
+static void test_dial_and_handshake_outlast_long_turns(void **)
 {
     static const uint8_t key[CLUSTER_KEY_SIZE] = {1}, secrets[2][IDENTITY_KEY_SIZE] = {{1}, {2}};
     static const int turn_ms[] = {1100, 2100}; /* longer than a dial, and a handshake, may take */
@@ -57,7 +56,6 @@ static void test_dial_and_handshake_outlast_long_turns(void **state)
     struct links links[2];
     struct transfer_queue transfers;
 
-    (void)state;
     transfer_queue_init(&transfers, loop, NULL);
     assert_int_equal(hash_start(), 0);
     for (unsigned i = 0; i < 2; i++) {

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-static void test_splits_host_and_port(void **state)
+static void test_splits_host_and_port(void **)
 {
     static const struct {
         const char *text, *host;
@@ -21,7 +21,6 @@ static void test_splits_host_and_port(void **state)
         {"a:080", "a", 80},
     };
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
         char host[NET_HOST_SIZE];
         uint16_t port;
@@ -32,14 +31,13 @@ static void test_splits_host_and_port(void **state)
     }
 }
 
-static void test_refuses_what_is_no_host_and_port(void **state)
+static void test_refuses_what_is_no_host_and_port(void **)
 {
     static const char *const cases[] = {"",        "a",    ":1",       "a:",      "a:0",
                                         "a:65536", "a:1x", "::1:7401", "[::1]",   "[]:1",
                                         "a b:1",   "a:-1", "a:+1",     "a:123456"};
     char long_text[400];
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
         char host[NET_HOST_SIZE];
         uint16_t port;
@@ -51,12 +49,11 @@ static void test_refuses_what_is_no_host_and_port(void **state)
     assert_false(net_split(long_text, long_text, &(uint16_t){0}));
 }
 
-static void test_numeric_addresses_need_no_resolver(void **state)
+static void test_numeric_addresses_need_no_resolver(void **)
 {
     struct address address[2];
     char text[ADDRESS_TEXT_SIZE];
 
-    (void)state;
     assert_int_equal(net_resolve("127.0.0.1:7401", address, 2), 1);
     address_text(&address[0], text);
     assert_string_equal(text, "127.0.0.1:7401");
@@ -68,7 +65,7 @@ static void test_numeric_addresses_need_no_resolver(void **state)
     assert_true(net_resolve("no port", address, 2) < 0);
 }
 
-static void test_knows_every_address_and_loopback(void **state)
+static void test_knows_every_address_and_loopback(void **)
 {
     static const struct {
         const char *text;
@@ -81,7 +78,6 @@ static void test_knows_every_address_and_loopback(void **state)
                  {"10.0.0.1:1", false, false},
                  {"[::ffff:127.0.0.1]:1", false, true}};
 
-    (void)state;
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
         struct address address;
 
@@ -91,12 +87,11 @@ static void test_knows_every_address_and_loopback(void **state)
     }
 }
 
-static void test_socket_addresses_come_back(void **state)
+static void test_socket_addresses_come_back(void **)
 {
     struct address ipv4 = address_ipv4(0x0a000001, 7501), ipv6, back;
     struct sockaddr_storage socket;
 
-    (void)state;
     assert_int_equal(net_resolve("[2001:db8::1]:7501", &ipv6, 1), 1);
     assert_int_equal(net_to_socket(&ipv4, AF_INET, &socket), sizeof(struct sockaddr_in));
     back = net_from_socket(&socket);

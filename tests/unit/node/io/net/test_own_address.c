@@ -13,9 +13,8 @@ enum { HOME = 0x0a000101, PROXY = 0x0a000201, FAR = 0x0a000301, PORT = 7501 };
 static struct own_address own;
 static struct local_addresses local;
 
-static int begin(void **state)
+static int begin(void **)
 {
-    (void)state;
     own = (struct own_address){.advertised = address_ipv4(HOME, PORT),
                                .first = address_ipv4(HOME, PORT)};
     local = (struct local_addresses){0};
@@ -41,9 +40,8 @@ static bool may_move(uint32_t ip)
     return own_address_may_move(&own, &local, &to);
 }
 
-static void test_moves_only_to_an_address_of_its_machine(void **state)
+static void test_moves_only_to_an_address_of_its_machine(void **)
 {
-    (void)state;
     assert_false(machine_has(HOME, 0));
     assert_false(machine_has(0, 0));
     assert_true(machine_has(HOME + 1, FAR));
@@ -51,23 +49,20 @@ static void test_moves_only_to_an_address_of_its_machine(void **state)
     assert_false(may_move(HOME + 2));
 }
 
-static void test_stays_while_it_has_its_address(void **state)
+static void test_stays_while_it_has_its_address(void **)
 {
-    (void)state;
     assert_false(machine_has(HOME, FAR));
     assert_false(may_move(HOME) || may_move(FAR));
 }
 
-static void test_stays_behind_nat(void **state)
+static void test_stays_behind_nat(void **)
 {
-    (void)state;
     assert_false(machine_has(FAR, 0));
     assert_false(machine_has(FAR + 1, 0));
 }
 
-static void test_keeps_out_of_its_second_network(void **state)
+static void test_keeps_out_of_its_second_network(void **)
 {
-    (void)state;
     assert_false(machine_has(HOME, PROXY));
     assert_false(machine_has(HOME, 0));
     assert_false(machine_has(PROXY, 0));
@@ -76,25 +71,22 @@ static void test_keeps_out_of_its_second_network(void **state)
     assert_false(may_move(PROXY));
 }
 
-static void test_a_second_address_does_not_close_its_own_network(void **state)
+static void test_a_second_address_does_not_close_its_own_network(void **)
 {
-    (void)state;
     assert_false(machine_has(HOME, HOME + 1));
     assert_false(machine_has(HOME + 1, 0));
     assert_true(machine_has(HOME + 2, 0));
 }
 
-static void test_may_return_to_its_first_address(void **state)
+static void test_may_return_to_its_first_address(void **)
 {
-    (void)state;
     own.advertised = address_ipv4(FAR, PORT);
     assert_false(machine_has(FAR, HOME));
     assert_true(machine_has(HOME, 0));
 }
 
-static void test_an_incomplete_list_proves_no_loss(void **state)
+static void test_an_incomplete_list_proves_no_loss(void **)
 {
-    (void)state;
     assert_false(machine_has(HOME, 0));
     local.incomplete = true;
     assert_false(machine_has(FAR, 0));

@@ -52,11 +52,10 @@ static void check_every_piece_size(measure_function *measure, struct bytes strea
     }
 }
 
-static void test_frames_arrive_whole_however_they_are_cut(void **state)
+static void test_frames_arrive_whole_however_they_are_cut(void **)
 {
     struct buffer stream = {0}, expected = {0};
 
-    (void)state;
     for (unsigned i = 1; i <= MESSAGES; i++) {
         struct buffer frame = {0};
 
@@ -71,11 +70,10 @@ static void test_frames_arrive_whole_however_they_are_cut(void **state)
     buffer_fini(&expected);
 }
 
-static void test_requests_arrive_whole_however_they_are_cut(void **state)
+static void test_requests_arrive_whole_however_they_are_cut(void **)
 {
     struct buffer stream = {0}, expected = {0};
 
-    (void)state;
     for (unsigned i = 1; i <= MESSAGES; i++) {
         struct buffer request = {0};
 
@@ -95,19 +93,18 @@ static void test_requests_arrive_whole_however_they_are_cut(void **state)
     buffer_fini(&expected);
 }
 
-static void test_a_frame_has_a_big_endian_head(void **state)
+static void test_a_frame_has_a_big_endian_head(void **)
 {
     struct buffer frame = {0};
     uint8_t content[258] = {7};
 
-    (void)state;
     frame_append(&frame, bytes_of(content, sizeof(content)));
     assert_int_equal(frame.size, FRAME_HEAD_SIZE + sizeof(content));
     assert_memory_equal(frame.data, "\0\0\1\2\7", 5);
     buffer_fini(&frame);
 }
 
-static void test_frames_that_are_empty_or_too_large_are_refused(void **state)
+static void test_frames_that_are_empty_or_too_large_are_refused(void **)
 {
     static const struct {
         uint8_t head[FRAME_HEAD_SIZE];
@@ -117,7 +114,6 @@ static void test_frames_that_are_empty_or_too_large_are_refused(void **state)
                  {{2, 0, 0, 1}, SCAN_E_REFUSED},
                  {{2, 0, 0, 0}, SCAN_E_MORE}};
 
-    (void)state;
     static_assert(FRAME_SIZE_MAX == 2 << 24, "the third case is one byte too large");
     for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
         size_t size;
@@ -137,13 +133,12 @@ static int count_measures(struct bytes bytes, size_t *ret_size, const char **ret
     return measure_frame(bytes, ret_size, ret_why);
 }
 
-static void test_is_not_measured_again_before_enough_has_arrived(void **state)
+static void test_is_not_measured_again_before_enough_has_arrived(void **)
 {
     struct input input = {.measure = count_measures};
     struct buffer frame = {0}, out = {0};
     uint8_t content[1000] = {0};
 
-    (void)state;
     measured = 0;
     frame_append(&frame, bytes_of(content, sizeof(content)));
     assert_int_equal(run(&input, buffer_bytes(&frame), 1, &out), INPUT_E_MORE);
@@ -154,25 +149,23 @@ static void test_is_not_measured_again_before_enough_has_arrived(void **state)
     input_fini(&input);
 }
 
-static void test_a_refusal_keeps_what_came_before_it(void **state)
+static void test_a_refusal_keeps_what_came_before_it(void **)
 {
     static const char stream[] = "\0\0\0\1x\0\0\0\0";
     struct input input = {.measure = measure_frame};
     struct buffer out = {0};
 
-    (void)state;
     assert_int_equal(run(&input, bytes_of(stream, sizeof(stream) - 1), 100, &out), INPUT_E_REFUSED);
     assert_memory_equal(out.data, "\0\0\0\1x|", 6);
     buffer_fini(&out);
     input_fini(&input);
 }
 
-static void test_output_keeps_order_over_partial_sends(void **state)
+static void test_output_keeps_order_over_partial_sends(void **)
 {
     struct output output = {0};
     uint8_t next_in = 0, next_out = 0;
 
-    (void)state;
     for (unsigned round = 0; round < 500; round++) {
         struct buffer *queue = output_buffer(&output);
         struct bytes pending;
@@ -193,7 +186,7 @@ static void test_output_keeps_order_over_partial_sends(void **state)
     output_fini(&output);
 }
 
-static void test_a_large_message_leaves_no_large_buffer(void **state)
+static void test_a_large_message_leaves_no_large_buffer(void **)
 {
     struct input input = {.measure = measure_frame};
     struct output output = {0};
@@ -201,7 +194,6 @@ static void test_a_large_message_leaves_no_large_buffer(void **state)
     size_t size = 4 * (size_t)STREAM_KEPT_SIZE_MAX;
     uint8_t *content = mem_alloc(size);
 
-    (void)state;
     frame_append(&frame, bytes_of(content, size));
     assert_int_equal(run(&input, buffer_bytes(&frame), 1000, &out), INPUT_E_MORE);
     assert_int_equal(out.size, frame.size + 1);

@@ -45,14 +45,12 @@ static void on_message(struct connection *connection, struct bytes message)
     meddle();
 }
 
-static void on_ended(struct connection *connection, int error)
+static void on_ended(struct connection *, int)
 {
-    (void)connection;
-    (void)error;
     meddle();
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     static const struct connection_type type = {.size = sizeof(struct connection),
                                                 .measure = measure_frame,
@@ -60,7 +58,6 @@ static int setup(void **state)
                                                 .on_message = on_message,
                                                 .on_ended = on_ended};
 
-    (void)state;
     f = (struct fixture){0};
     transfer_queue_init(&f.transfers, ev_loop_new(EVBACKEND_POLL | EVFLAG_NOENV), test_ring);
     connections_init(&f.set, &type, &f.transfers, NULL);
@@ -74,9 +71,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     connections_fini(&f.set);
     transfer_queue_fini(&f.transfers);
     ev_loop_destroy(f.transfers.loop);
@@ -120,17 +116,15 @@ static void echo(unsigned count)
     assert_echoes(count);
 }
 
-static void test_a_turn_takes_one_call_to_receive_and_one_to_send(void **state)
+static void test_a_turn_takes_one_call_to_receive_and_one_to_send(void **)
 {
-    (void)state;
     echo(FEW);
     assert_int_equal(f.submits, test_ring ? 2 : 0);
     echo(COUNT); /* more than one call can take */
 }
 
-static void test_transfers_that_the_ring_refuses_are_done_once(void **state)
+static void test_transfers_that_the_ring_refuses_are_done_once(void **)
 {
-    (void)state;
     for (unsigned refusals = 1; refusals < 4; refusals++) {
         f.refusals = f.submits + refusals;
         for (unsigned i = 0; i < 3; i++)
@@ -138,11 +132,10 @@ static void test_transfers_that_the_ring_refuses_are_done_once(void **state)
     }
 }
 
-static void test_large_messages_of_many_connections_all_proceed(void **state)
+static void test_large_messages_of_many_connections_all_proceed(void **)
 {
     static const uint8_t part[1000] = {0, LARGE >> 16};
 
-    (void)state;
     for (unsigned round = 1; round <= 2; round++) {
         for (unsigned i = 0; i < FEW; i++)
             assert_int_equal(write(f.peers[i], part, sizeof(part)), sizeof(part));
@@ -152,9 +145,8 @@ static void test_large_messages_of_many_connections_all_proceed(void **state)
     }
 }
 
-static void test_input_of_a_connection_that_another_paused_is_kept(void **state)
+static void test_input_of_a_connection_that_another_paused_is_kept(void **)
 {
-    (void)state;
     f.meddle = connection_pause;
     ask(FEW);
     turn();
@@ -173,9 +165,8 @@ static void send_and_close(struct connection *connection)
     connection_close(connection);
 }
 
-static void test_an_end_of_input_does_not_drop_the_output_of_a_closing_connection(void **state)
+static void test_an_end_of_input_does_not_drop_the_output_of_a_closing_connection(void **)
 {
-    (void)state;
     f.meddle = send_and_close;
     for (unsigned i = 0; i < FEW; i++)
         assert_int_equal(shutdown(f.peers[i], SHUT_WR), 0);
@@ -183,9 +174,8 @@ static void test_an_end_of_input_does_not_drop_the_output_of_a_closing_connectio
     assert_int_equal(f.set.count, COUNT - 1);
 }
 
-static void test_a_failed_send_may_make_others_send_at_once(void **state)
+static void test_a_failed_send_may_make_others_send_at_once(void **)
 {
-    (void)state;
     ask(FEW);
     assert_int_equal(shutdown(f.peers[FEW], SHUT_RD), 0);
     connection_send(f.all[FEW], bytes_of_string("fails first"));

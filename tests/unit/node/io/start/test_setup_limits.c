@@ -9,9 +9,8 @@
 
 enum { DEFAULT = 10000 };
 
-static void test_each_loop_gets_the_default_under_the_limit_of_our_unit(void **state)
+static void test_each_loop_gets_the_default_under_the_limit_of_our_unit(void **)
 {
-    (void)state;
     for (unsigned loops = 1; loops <= LOOPS_MAX; loops++) {
         assert_int_equal(
             setup_share_descriptors(1 << 20, DEFAULT, DEFAULT * (loops - 1)).connections,
@@ -19,9 +18,8 @@ static void test_each_loop_gets_the_default_under_the_limit_of_our_unit(void **s
     }
 }
 
-static void test_further_connections_leave_room_for_segments_and_links(void **state)
+static void test_further_connections_leave_room_for_segments_and_links(void **)
 {
-    (void)state;
     assert_int_equal(setup_share_descriptors(65536, DEFAULT, 6 * DEFAULT).fifth, 11107);
     for (uint64_t limit = 100; limit <= 1 << 20; limit += limit / 16) {
         const struct descriptor_shares one = setup_share_descriptors(limit, DEFAULT, 0);

@@ -25,14 +25,13 @@ static void add_recent(struct recent *recent, uint32_t from, uint32_t to, uint64
     }
 }
 
-static void test_recent_ids_reach_back_for_a_minute_at_70000_a_second(void **state)
+static void test_recent_ids_reach_back_for_a_minute_at_70000_a_second(void **)
 {
     struct recent *recent = recent_new((uint8_t[HASH_KEY_SIZE]){1});
     struct request_id first = numbered(0);
     uint32_t added = 0;
     uint64_t memory;
 
-    (void)state;
     for (uint64_t ms = 0; ms < 60000; ms += 100, added += 7000)
         add_recent(recent, added, added + 7000, ms);
     assert_true(recent_has(recent, 0, &first));
@@ -47,11 +46,10 @@ static void test_recent_ids_reach_back_for_a_minute_at_70000_a_second(void **sta
     recent_free(recent);
 }
 
-static void test_an_id_is_found_at_once_with_its_latest_variant(void **state)
+static void test_an_id_is_found_at_once_with_its_latest_variant(void **)
 {
     struct recent *recent = recent_new((uint8_t[HASH_KEY_SIZE]){1});
 
-    (void)state;
     for (uint16_t i = 0; i < 100; i++) {
         const struct recent_put put = {.id = numbered(i / 3U), .variant = i};
 
@@ -61,12 +59,11 @@ static void test_an_id_is_found_at_once_with_its_latest_variant(void **state)
     recent_free(recent);
 }
 
-static void test_in_little_memory_old_ids_are_known_to_be_forgotten(void **state)
+static void test_in_little_memory_old_ids_are_known_to_be_forgotten(void **)
 {
     struct recent *recent = recent_new((uint8_t[HASH_KEY_SIZE]){1});
     const struct request_id first = numbered(0), later = numbered(3 * RECENT_TABLE_IDS);
 
-    (void)state;
     recent_limit_memory(recent, 3 << 20);
     add_recent(recent, 0, 4 * RECENT_TABLE_IDS + 1, 1000);
     assert_in_range(recent_memory(recent), 0, 3 << 20);
