@@ -7,7 +7,7 @@ unsigned broadcast_limit(unsigned members)
 {
     unsigned limit = 5 * ((log10_milli(members + 1) + 999) / 1000);
 
-    return MIN(limit, (unsigned)BROADCAST_SENT_MAX);
+    return MIN(limit, BROADCAST_SENT_MAX);
 }
 
 static void list_insert(struct broadcast *broadcast, struct broadcast_item *item, unsigned sent)

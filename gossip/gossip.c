@@ -472,8 +472,7 @@ struct gossip *gossip_new(const struct gossip_config *config, struct bytes paylo
     if (gossip->config.probe_interval_ms == 0)
         gossip->config.probe_interval_ms = PROBE_INTERVAL_MS;
     if (gossip->config.probe_timeout_ms == 0)
-        gossip->config.probe_timeout_ms =
-            MIN(gossip->config.probe_interval_ms, (uint32_t)PROBE_TIMEOUT_MS);
+        gossip->config.probe_timeout_ms = MIN(gossip->config.probe_interval_ms, PROBE_TIMEOUT_MS);
     if (gossip->config.gossip_interval_ms == 0)
         gossip->config.gossip_interval_ms = GOSSIP_INTERVAL_MS;
     assert(gossip->config.probe_timeout_ms <= gossip->config.probe_interval_ms);

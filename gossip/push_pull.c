@@ -345,7 +345,7 @@ static unsigned ask_one(struct gossip *gossip, unsigned first, unsigned room)
     for (unsigned i = first; i < gossip->members.count; i++) {
         struct member *member = gossip->members.by_id[i];
 
-        if (datagram.asked_count == MIN(room, (unsigned)DATAGRAM_ASKED_MAX))
+        if (datagram.asked_count == MIN(room, DATAGRAM_ASKED_MAX))
             break;
         if (!wants_now(gossip, member) || !address_equal(&member->wanted_from, to))
             continue;

@@ -34,7 +34,7 @@ uint32_t log10_milli(unsigned n)
 void suspicion_start(struct suspicion *suspicion, unsigned members, uint32_t window_ms,
                      uint64_t now_ms)
 {
-    uint32_t log_milli = MAX(log10_milli(MAX(members, 1)), (uint32_t)TIMEOUT_LOG_MIN);
+    uint32_t log_milli = MAX(log10_milli(MAX(members, 1)), TIMEOUT_LOG_MIN);
     uint64_t min_ms = (uint64_t)TIMEOUT_FACTOR * log_milli * window_ms / 1000;
     unsigned others = members > 0 ? members - 1 : 0;
 
@@ -46,7 +46,7 @@ void suspicion_start(struct suspicion *suspicion, unsigned members, uint32_t win
         .max_ms = (uint32_t)min_ms * TIMEOUT_MAX_FACTOR,
         /* Require at most half of the other members, so that half a split cluster has enough
          * accusers. */
-        .needed = MIN(others / 2, (unsigned)SUSPICION_CONFIRMATIONS_MAX),
+        .needed = MIN(others / 2, SUSPICION_CONFIRMATIONS_MAX),
     };
 }
 

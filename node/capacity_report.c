@@ -102,7 +102,7 @@ static void count_keys(const struct replica *replica, uint64_t moved_keys,
     store_status(replica->store, &status);
     if (status.keys <= moved_keys)
         return;
-    each = MIN((double)memory->used_bytes / (double)status.keys, (double)KEY_BYTES_MAX) +
+    each = MIN((double)memory->used_bytes / (double)status.keys, KEY_BYTES_MAX) +
            (double)replica->sorted.sets.bytes / (double)status.keys;
     own = (double)(status.keys - moved_keys) * each;
     memory->own_bytes = (uint64_t)own;

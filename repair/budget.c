@@ -189,7 +189,7 @@ unsigned budget_spend(struct budget *budget, uint64_t now_ms, unsigned records, 
         budget->booked_until_us = now_us;
     budget->booked_until_us += takes_us;
     return (unsigned)MIN((MAX(budget->booked_until_us, now_us) - now_us) / 1000,
-                         (uint64_t)BUDGET_PAUSE_MS_MAX);
+                         BUDGET_PAUSE_MS_MAX);
 }
 
 /* A listing writes nothing, so a slow sync does not lower its share. Some callers ignore the pause,

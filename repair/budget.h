@@ -88,7 +88,7 @@ static inline unsigned budget_spend_locally(struct budget *budget, uint64_t now_
     const unsigned pause_ms = budget_spend(
         budget, now_ms, records + (unsigned)(bytes / BUDGET_BYTES_PER_US / BUDGET_RECORD_US), 0);
 
-    return budget->bytes_per_s ? MIN(pause_ms, (unsigned)BUDGET_LOCAL_PAUSE_MS) : pause_ms;
+    return budget->bytes_per_s ? MIN(pause_ms, BUDGET_LOCAL_PAUSE_MS) : pause_ms;
 }
 
 /* Charges the reads of a listing, and returns the pause. Listings get the same share as the other

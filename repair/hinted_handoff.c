@@ -11,7 +11,7 @@ static unsigned window(const struct handoff_sender *sender, unsigned nodes, uint
     assert(nodes > 0 && nodes <= HANDOFF_SHARED_MAX);
     if (sender->credit > 0 && now_ms < sender->credit_until_ms)
         return sender->credit;
-    return MIN((unsigned)HANDOFF_FIRST_MAX, HANDOFF_SHARED_MAX / nodes);
+    return MIN(HANDOFF_FIRST_MAX, HANDOFF_SHARED_MAX / nodes);
 }
 
 bool handoff_may_send(const struct handoff_sender *sender, const struct budget *budget,
@@ -54,7 +54,7 @@ void handoff_portion_end(struct handoff_sender *sender, struct budget *budget, b
 void handoff_acked(struct handoff_sender *sender, struct handoff_credit credit, uint64_t now_ms)
 {
     pause_until(sender, now_ms + credit.pause_ms);
-    sender->credit = MIN(credit.hints, (uint32_t)HANDOFF_CREDIT_MAX);
+    sender->credit = MIN(credit.hints, HANDOFF_CREDIT_MAX);
     sender->credit_until_ms = sender->not_before_ms + HANDOFF_CREDIT_MS;
 }
 
@@ -91,9 +91,8 @@ struct handoff_credit handoff_grant(struct handoff_receiver *receiver, uint64_t 
                                     struct budget *budget, uint64_t bytes, uint64_t now_ms)
 {
     unsigned senders = count_sender(receiver, sender_period, now_ms);
-    uint64_t by_count =
-        MIN(HANDOFF_PORTIONS * budget_records(budget), (unsigned)HANDOFF_CREDIT_MAX);
-    uint64_t all_bytes = MIN(HANDOFF_PORTIONS * budget_bytes(budget), (uint64_t)HANDOFF_BYTES_MAX);
+    uint64_t by_count = MIN(HANDOFF_PORTIONS * budget_records(budget), HANDOFF_CREDIT_MAX);
+    uint64_t all_bytes = MIN(HANDOFF_PORTIONS * budget_bytes(budget), HANDOFF_BYTES_MAX);
     uint64_t all = MIN(by_count, all_bytes / MAX(bytes, UINT64_C(1)));
 
     return (struct handoff_credit){.hints = MAX((uint32_t)(all / senders), 1U),

@@ -33,8 +33,8 @@ static struct merkle_range sixteenth_of(unsigned index)
 static uint64_t interval_ms_of(const struct repair *repair, const struct turns *turns)
 {
     if (turns->far && !repair_lacks_data(repair) && repair->coverage.untrusted == 0)
-        return MAX((unsigned)REPAIR_FAR_INTERVAL_MS, FAR_PARTNER_MS * turns->partner_count);
-    return MAX((unsigned)REPAIR_INTERVAL_MS, PARTNER_MS * turns->partner_count);
+        return MAX(REPAIR_FAR_INTERVAL_MS, FAR_PARTNER_MS * turns->partner_count);
+    return MAX(REPAIR_INTERVAL_MS, PARTNER_MS * turns->partner_count);
 }
 
 /* Ends the turn, and schedules the partner's next. A pass that changed nothing, as with a full
@@ -42,8 +42,7 @@ static uint64_t interval_ms_of(const struct repair *repair, const struct turns *
 static void end_partner_turn(struct repair *repair, struct turns *turns)
 {
     struct partner *partner = &turns->partners[turns->turn];
-    const uint64_t rest_ms =
-        partner->changed == 0 ? MIN(partner->work, (uint64_t)FRUITLESS_MS_MAX) : 0;
+    const uint64_t rest_ms = partner->changed == 0 ? MIN(partner->work, FRUITLESS_MS_MAX) : 0;
     const uint64_t interval_ms = interval_ms_of(repair, turns);
 
     assert(turns->stage == STAGE_ROOT || turns->stage == STAGE_COMPARING);
@@ -69,7 +68,7 @@ static void give_up_turn(struct repair *repair, struct turns *turns, unsigned nu
     assert(turns->turn < turns->partner_count);
     turns->stage = STAGE_GIVING_UP;
     partner->demanded |= partner->exact;
-    partner->due_ms = repair->now_ms + RETRY_MS + 2 * MIN(waited_ms, (uint64_t)REPAIR_INTERVAL_MS);
+    partner->due_ms = repair->now_ms + RETRY_MS + 2 * MIN(waited_ms, REPAIR_INTERVAL_MS);
 }
 
 /* Queues the differing sixteenths of the ring in random order, so that this region's owners seldom
@@ -188,8 +187,7 @@ static uint64_t answer_bytes_for(const struct turns *turns)
 {
     const uint64_t window = turns->partners[turns->turn].window;
 
-    return window ? MIN(MAX(window / WINDOW_ANSWERS, (uint64_t)ANSWER_BYTES_MIN),
-                        budget_bytes(&turns->link))
+    return window ? MIN(MAX(window / WINDOW_ANSWERS, ANSWER_BYTES_MIN), budget_bytes(&turns->link))
                   : 0;
 }
 
@@ -198,7 +196,7 @@ static uint64_t window_of(const struct turns *turns)
     const uint64_t window = turns->partners[turns->turn].window;
     const uint64_t half_second = turns->link.bytes_per_s ? turns->link.bytes_per_s / 2 : UINT64_MAX;
 
-    return MIN(MIN(half_second, (uint64_t)ANSWERS_BYTES_MAX), window ? window : UINT64_MAX);
+    return MIN(MIN(half_second, ANSWERS_BYTES_MAX), window ? window : UINT64_MAX);
 }
 
 /* The expected size of the next answer. With a window, an answer of Merkle sums is bounded,
@@ -361,7 +359,7 @@ static bool take_answer(struct repair *repair, struct turns *turns,
     pause_ms =
         budget_spend(repair->budget, repair->now_ms, (unsigned)turns->exchange.work, records.size);
     link_ms = budget_spend(&turns->link, repair->now_ms, 0, answer.size);
-    pause_ms = MAX(pause_ms, link_ms - MIN(link_ms, (unsigned)LINK_CREDIT_MS));
+    pause_ms = MAX(pause_ms, link_ms - MIN(link_ms, LINK_CREDIT_MS));
     turns->resume_ms = MAX(turns->resume_ms, repair->now_ms + MAX(pause_ms, event->pause_ms));
     partner->work += turns->exchange.work + records.size / 1024;
     /* Between regions, answers without records also lower the estimate. They are common, because

@@ -47,7 +47,7 @@ void capacity_add(struct capacity *sum, const struct capacity *part)
 static bool is_far(uint64_t before, uint64_t now)
 {
     return (before == 0) != (now == 0) ||
-           MAX(before, now) - MIN(before, now) > MAX(before / STEPS, (uint64_t)STEP_MIN);
+           MAX(before, now) - MIN(before, now) > MAX(before / STEPS, STEP_MIN);
 }
 
 static bool memory_is_news(const struct capacity_memory *before, const struct capacity_memory *now)

@@ -51,7 +51,7 @@ static bool regions_valid(const struct layout *head, const struct layout_member 
             return false;
     }
     for (unsigned i = 0; i < head->member_count; i++)
-        used |= 1U << MIN((unsigned)members[i].region, (unsigned)REGIONS_MAX);
+        used |= 1U << MIN((unsigned)members[i].region, REGIONS_MAX);
     return used == (1U << head->region_count) - 1;
 }
 

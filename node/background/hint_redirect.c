@@ -99,7 +99,7 @@ void hint_redirect(struct background *background, const struct store_key *key)
  * starting over, so it also finds hints that arrive late. */
 void hint_redirect_tick(struct background *background)
 {
-    const unsigned looks = MAX(budget_records(&background->env->budget), (unsigned)LOOKS_MIN);
+    const unsigned looks = MAX(budget_records(&background->env->budget), LOOKS_MIN);
     const struct store_target anyone = {0};
     struct store_record hint;
 

@@ -82,7 +82,7 @@ void effects_escape(struct buffer *text, struct bytes value)
 {
     char escaped[5];
 
-    for (size_t i = 0; i < MIN(value.size, (size_t)EFFECTS_ESCAPED_MAX); i++) {
+    for (size_t i = 0; i < MIN(value.size, EFFECTS_ESCAPED_MAX); i++) {
         uint8_t byte = value.data[i];
 
         if (byte > ' ' && byte < 0x7f && byte != '"' && byte != '\\') {

@@ -70,7 +70,7 @@ static inline bool link_backlog_is_long(struct link_backlog *backlog, uint32_t w
     const double left = (double)backlog->bytes - round_trips * window_bytes;
 
     backlog->looked_us = now_us;
-    backlog->bytes = left > 0 ? MIN((uint64_t)left, (uint64_t)LINK_SOCKET_BYTES) : 0;
+    backlog->bytes = left > 0 ? MIN((uint64_t)left, LINK_SOCKET_BYTES) : 0;
     backlog->is_long = backlog->bytes >= (backlog->is_long ? 1 : LINK_BACKLOG_BYTES);
     return backlog->is_long;
 }

@@ -85,7 +85,7 @@ void rates_note_read_first(const struct clients *clients, const struct client *c
 
     if (now_ns >= tenant->prepared_until_ns)
         tenant->prepared_writes = 0;
-    tenant->prepared_writes = MIN(tenant->prepared_writes + 1, (uint64_t)PREPARED_WRITES_MAX);
+    tenant->prepared_writes = MIN(tenant->prepared_writes + 1, PREPARED_WRITES_MAX);
     tenant->prepared_until_ns = now_ns + PREPARED_S * SECOND_NS;
 }
 

@@ -110,7 +110,7 @@ uint64_t tenants_of_bucket(const struct clients *clients, struct bytes bucket)
 void tenants_observe(const struct clients *clients, struct metrics *metrics)
 {
     for (unsigned i = 0; i < clients->auth.count; i++) {
-        const unsigned index = MIN(i, (unsigned)METRICS_TOKENS_MAX);
+        const unsigned index = MIN(i, METRICS_TOKENS_MAX);
         struct metrics_token *row = &metrics->tokens.at[index];
 
         /* The name "other.tokens" cannot collide, because no token has a dot in its name. */

@@ -138,7 +138,7 @@ static int by_client(const void *left, const void *right)
 static uint64_t key_score(const struct row *row)
 {
     assert(row->samples <= row->requests);
-    return row->samples >= MIN(row->requests, (uint64_t)SAMPLES_OF_HOT_KEY) ? row->requests : 0;
+    return row->samples >= MIN(row->requests, SAMPLES_OF_HOT_KEY) ? row->requests : 0;
 }
 
 static uint64_t client_score(const struct row *row)

@@ -34,7 +34,7 @@ struct contact {
 static uint64_t patience_ms(const struct announcements *announcements, uint64_t peer,
                             unsigned tries)
 {
-    return ((uint64_t)RETRY_MS << MIN(tries, (unsigned)DOUBLINGS_MAX)) +
+    return ((uint64_t)RETRY_MS << MIN(tries, DOUBLINGS_MAX)) +
            announcements->far_ms(announcements->context, peer);
 }
 
@@ -243,7 +243,7 @@ static void on_fetch(const struct announcements *announcements, uint64_t peer,
     buffer_append_u64(&message, digest);
     buffer_append_u32(&message, offset);
     buffer_append_u32(&message, (uint32_t)whole.size);
-    buffer_append(&message, whole.data + offset, MIN(whole.size - offset, (size_t)PART_SIZE));
+    buffer_append(&message, whole.data + offset, MIN(whole.size - offset, PART_SIZE));
     assert(message.size <= GOSSIP_MESSAGE_SIZE_MAX);
     announcements->send(announcements->context, peer, buffer_bytes(&message));
 }

@@ -79,7 +79,7 @@ static void set_times(struct poll *poll, uint64_t now_ms)
         poll->deadline_ms = poll->begun_us / 1000 + pause_ms_of(poll);
     } else {
         poll->patient_until_ms = now_ms + PATIENCE_MS + 2 * trip_ms;
-        poll->deadline_ms = now_ms + MIN(poll->timeout_ms / 2, (uint32_t)DEADLINE_MS);
+        poll->deadline_ms = now_ms + MIN(poll->timeout_ms / 2, DEADLINE_MS);
     }
 }
 

@@ -14,7 +14,7 @@ enum {
 
 static uint64_t key_bytes_max(uint64_t memory_max)
 {
-    return memory_max - MIN((uint64_t)RESERVE_BYTES, memory_max / 100 * RESERVE_PERCENT);
+    return memory_max - MIN(RESERVE_BYTES, memory_max / 100 * RESERVE_PERCENT);
 }
 
 static uint64_t room_of(const struct node_config *config, uint64_t key_bytes)
@@ -23,7 +23,7 @@ static uint64_t room_of(const struct node_config *config, uint64_t key_bytes)
 
     if (config->memory_max == 0)
         return UNLIMITED;
-    return MAX(config->memory_max - MIN(taken, config->memory_max), (uint64_t)ROOM_MIN);
+    return MAX(config->memory_max - MIN(taken, config->memory_max), ROOM_MIN);
 }
 
 /* The shares need not add up to the room, because no load fills all of them at once. The rest is
@@ -45,7 +45,7 @@ struct buffer_limits buffer_limits_of(const struct node_config *config, uint64_t
         .reads = room / 32,
         .tls = room / BUFFER_LIMITS_TLS_PART,
         .handshakes = room / 16,
-        .waiting = MIN(room / 16, (uint64_t)WAITING_BYTES_MAX),
+        .waiting = MIN(room / 16, WAITING_BYTES_MAX),
         .ids = room / 16,
         .spare = room / 64,
         .store = {.unsynced = MAX(room / 8, config->chosen.unsynced),

@@ -76,7 +76,7 @@ static void write_line(enum log_level level, struct bytes text)
     if (!log_limit_pass(&the_log.limit, level, text, clock_us() / 1000, &suppressed))
         return;
     size = head(line, level);
-    for (size_t i = 0; i < MIN(text.size, (size_t)LINE_SIZE_MAX); i++) {
+    for (size_t i = 0; i < MIN(text.size, LINE_SIZE_MAX); i++) {
         bool control = text.data[i] < ' ' || text.data[i] == 0x7f;
 
         line[size++] = (char)(control ? '?' : text.data[i]);

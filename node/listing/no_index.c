@@ -167,7 +167,7 @@ void no_index_refuse(const struct indexes *indexes, struct bytes bucket,
 
     find_indexed(indexes, bucket, &indexed);
     write_advice(&indexed, text, declaration, advice);
-    append_indexes(&list, &indexed, ROOM - MIN(strlen(advice), (size_t)ROOM));
+    append_indexes(&list, &indexed, ROOM - MIN(strlen(advice), ROOM));
     (void)rpc_refuse(ret_refusal, RPC_BAD_REQUEST, BEGINNING "%.*s; %s", (int)list.size,
                      (const char *)list.data, advice);
     /* A name may be cut off. */

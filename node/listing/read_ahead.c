@@ -89,7 +89,7 @@ static void end_batch(struct listing *listing, struct read_ahead *ahead)
         ahead->width = MAX(ahead->count / 2, 1U);
         ahead->width_is_final = true;
     } else if (ahead->count > 0 && !ahead->width_is_final) {
-        ahead->width = MIN(ahead->count * WIDTH_GROWTH, (unsigned)WIDTH_MAX);
+        ahead->width = MIN(ahead->count * WIDTH_GROWTH, WIDTH_MAX);
     }
     ahead->reserved = 0;
     ahead->next = ahead->count = ahead->misses = 0;
@@ -121,8 +121,8 @@ static unsigned useful_width(const struct page *page, uint64_t bytes)
     if (page->keys > 0)
         width = MIN(width, (uint64_t)room * ahead->partitions / page->keys);
     if (page->entries.size > 0) {
-        width = MIN(width, (PAGE_BYTES - MIN(page->entries.size, (size_t)PAGE_BYTES)) *
-                               ahead->partitions / page->entries.size);
+        width = MIN(width, (PAGE_BYTES - MIN(page->entries.size, PAGE_BYTES)) * ahead->partitions /
+                               page->entries.size);
     }
     return (unsigned)width;
 }
@@ -130,8 +130,7 @@ static unsigned useful_width(const struct page *page, uint64_t bytes)
 void read_ahead_begin(struct listing *listing, struct page *page)
 {
     struct env *env = listing->env;
-    const uint64_t bytes =
-        MIN((uint64_t)SLICE_BYTES, inflight_share(&env->config, INFLIGHT_ONE_READ_AHEAD));
+    const uint64_t bytes = MIN(SLICE_BYTES, inflight_share(&env->config, INFLIGHT_ONE_READ_AHEAD));
     struct read_ahead *ahead = page->ahead;
     struct slice_query query = page->query;
     unsigned width;

@@ -74,7 +74,7 @@ static struct bucket_row *row_of(const struct listing *listing, struct bytes nam
 
 static void divide_usage(struct survey *survey, const struct tag_usage *usage)
 {
-    const struct sample *end = survey->samples + MIN(usage->keys, (uint64_t)USAGE_SAMPLES);
+    const struct sample *end = survey->samples + MIN(usage->keys, USAGE_SAMPLES);
     double count = 0, size = 0;
 
     for (const struct sample *sample = survey->samples; sample < end; sample++) {
@@ -120,7 +120,7 @@ static bool read_next_tag(struct listing *listing, struct survey *survey)
     if (survey->tag == USAGE_TAGS)
         return false;
     usage = &survey->usages[survey->tag];
-    survey->waiting = (unsigned)MIN(usage->keys, (uint64_t)USAGE_SAMPLES);
+    survey->waiting = (unsigned)MIN(usage->keys, USAGE_SAMPLES);
     for (unsigned i = 0, count = survey->waiting; i < count; i++) {
         const uint64_t position = usage->samples[i].position;
         const struct store_key key = {.partition =
@@ -208,8 +208,8 @@ static void pack_result(struct listing *listing, const struct auth_token *token,
     pack_groups(listing->replica, token, answer);
     pack_entry_uint(answer, "partitions", listing->survey->partitions);
     pack_entry_uint(answer, "window_ms", TOP_WINDOW_MS);
-    pack_entry_uint(answer, "omitted", count - MIN(count, (unsigned)ROWS_MAX));
-    count = MIN(count, (unsigned)ROWS_MAX);
+    pack_entry_uint(answer, "omitted", count - MIN(count, ROWS_MAX));
+    count = MIN(count, ROWS_MAX);
     pack_entry_array(answer, "buckets", count);
     for (unsigned i = 0; i < count; i++) {
         pack_map(answer, 6);

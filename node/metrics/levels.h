@@ -32,8 +32,7 @@ struct level_counts {
 static inline uint64_t *level_counts_of(struct level_counts *counts, enum consistency level,
                                         unsigned nodes)
 {
-    return counts
-        ->of[level ? LEVEL_NUMBER_ROWS + level - 1 : MIN(nodes, (unsigned)LEVEL_NUMBER_ROWS) - 1];
+    return counts->of[level ? LEVEL_NUMBER_ROWS + level - 1 : MIN(nodes, LEVEL_NUMBER_ROWS) - 1];
 }
 
 const char *level_row_name(unsigned row);

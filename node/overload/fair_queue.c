@@ -247,9 +247,9 @@ static void charge(struct fair_line *line, uint64_t weight)
 
     if (key->lines > 1 || !TAILQ_EMPTY(&line->places)) {
         key->sits_out = (unsigned)MIN(weight, (uint64_t)MAX(1U, SITS_OUT_MAX / key->lines)) *
-                        MIN(key->lines, (unsigned)SITS_OUT_MAX);
+                        MIN(key->lines, SITS_OUT_MAX);
     } else {
-        line->place.line->sits_out = (unsigned)MIN(weight - 1, (uint64_t)SITS_OUT_MAX);
+        line->place.line->sits_out = (unsigned)MIN(weight - 1, SITS_OUT_MAX);
     }
 }
 

@@ -44,7 +44,7 @@ void flow_tick(struct flow *flow, uint64_t passed_ms, uint64_t round_trip_ms)
 
 static uint64_t round_ms_of(uint64_t round_trip_ms)
 {
-    return MAX(round_trip_ms, (uint64_t)ROUND_MS_MIN);
+    return MAX(round_trip_ms, ROUND_MS_MIN);
 }
 
 /* The percentage by which the window may grow per round while the network has no queue. */
@@ -54,8 +54,7 @@ static uint64_t calm_percent(const struct flow *flow, uint64_t now_ms, uint64_t 
 
     if (flow->queued_ms == 0)
         return FAST_PERCENT;
-    return MIN((rounds - MIN(rounds, (uint64_t)CALM_ROUNDS)) * FASTER_PERCENT,
-               (uint64_t)FAST_PERCENT);
+    return MIN((rounds - MIN(rounds, CALM_ROUNDS)) * FASTER_PERCENT, FAST_PERCENT);
 }
 
 bool flow_is_calm(const struct flow *flow, uint64_t now_ms, uint64_t round_trip_ms)
@@ -78,7 +77,7 @@ static void shrink(struct flow *flow, struct flow_sample sample, uint64_t round_
     const uint64_t excess = used * 2 * (sample.queue_ms - sample.target_ms) / took_ms;
 
     flow->window = MAX(used - MIN(excess, used / 3) * sample.passed_ms / round_ms,
-                       MAX(flow->least, (uint64_t)WINDOW_MIN));
+                       MAX(flow->least, WINDOW_MIN));
 }
 
 /* In each round, the window gains half of the bytes that would bring the delay up to the target. */
@@ -110,6 +109,6 @@ void flow_adjust(struct flow *flow, struct flow_sample sample)
 uint64_t flow_pause_ms(const struct flow *flow, uint64_t bytes, uint64_t round_trip_ms)
 {
     return bytes > flow->window
-               ? MIN((bytes - flow->window) * round_trip_ms / flow->window, (uint64_t)PAUSE_MS_MAX)
+               ? MIN((bytes - flow->window) * round_trip_ms / flow->window, PAUSE_MS_MAX)
                : 0;
 }

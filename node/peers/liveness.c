@@ -98,7 +98,7 @@ static unsigned room_for_dials(const struct peers *peers)
 
     MAP_FOR_EACH (const struct peer, peer, &peers->table)
         count += is_dialling(peers, &peer->interactive) + is_dialling(peers, &peer->bulk);
-    return DIALS_MAX - MIN(count, (unsigned)DIALS_MAX);
+    return DIALS_MAX - MIN(count, DIALS_MAX);
 }
 
 static void keep_dialled(struct peers *peers, struct lane *lane, unsigned *room)
@@ -185,7 +185,7 @@ void peers_tick(struct peers *peers)
     unsigned room = room_for_dials(peers);
 
     /* While this loop is stalled, replies wait unread. That time does not count as silence. */
-    peers->awake_ms += MIN(passed_ms, (uint64_t)TICK_LATE_MS);
+    peers->awake_ms += MIN(passed_ms, TICK_LATE_MS);
     peers->ticked_ms = peers->env->now_ms;
     peers->some_slow = false;
     MAP_FOR_EACH (struct peer, peer, &peers->table) {

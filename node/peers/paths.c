@@ -41,9 +41,9 @@ void paths_init(struct peers *peers)
     const uint64_t loops = MAX(peers->env->config.loops, 1U);
 
     for (struct path *path = peers->paths; path < peers->paths + REGIONS_MAX; path++) {
-        path->awaited = flow_new(MAX(AWAITED_FIRST / loops, (uint64_t)FIRST_MIN));
-        path->alone = flow_new(MAX(ALONE_FIRST / loops, (uint64_t)FIRST_MIN));
-        path->repair = flow_new(MAX(REPAIR_FIRST / loops, (uint64_t)FIRST_MIN));
+        path->awaited = flow_new(MAX(AWAITED_FIRST / loops, FIRST_MIN));
+        path->alone = flow_new(MAX(ALONE_FIRST / loops, FIRST_MIN));
+        path->repair = flow_new(MAX(REPAIR_FIRST / loops, FIRST_MIN));
         path->served = path->repair;
         path->awaited.least = path->awaited.first / 4; /* a busy machine also delays probes */
         path->repeat_bytes = REPEAT_BYTES;
@@ -354,7 +354,7 @@ uint32_t path_unpaced_bytes(const struct peer *partner)
 {
     if (!partner || !partner->path)
         return 0;
-    return (uint32_t)MIN(partner->path->served.window / UNPACED_QUESTIONS, (uint64_t)UINT32_MAX);
+    return (uint32_t)MIN(partner->path->served.window / UNPACED_QUESTIONS, UINT32_MAX);
 }
 
 /* Asks the repair partner to pause while writes for its region are queued here, because it would
@@ -367,7 +367,7 @@ unsigned path_note_served(const struct peers *peers, const struct peer *partner,
 
     if (!path)
         return 0;
-    pause_ms = MIN(longest_wait_ms(peers, path, PATH_ALONE), (uint64_t)QUEUED_PAUSE_MS);
+    pause_ms = MIN(longest_wait_ms(peers, path, PATH_ALONE), QUEUED_PAUSE_MS);
     if (!paced) {
         path->unprobed_bytes += bytes;
         path->served.delivered += bytes;

@@ -31,7 +31,7 @@ uint64_t path_queue_ms(const struct path *path, enum path_direction direction)
 
 uint64_t path_target_ms(const struct path *path, const struct flow *flow)
 {
-    const uint64_t repair_ms = MAX(path->round_trip_ms / 5, (uint64_t)TARGET_MS_MIN);
+    const uint64_t repair_ms = MAX(path->round_trip_ms / 5, TARGET_MS_MIN);
 
     return repair_ms * (flow == &path->awaited ? 5 : flow == &path->alone ? 4 : 2) / 2;
 }
@@ -109,7 +109,7 @@ static uint64_t subtract_bases(struct probe_bases *bases, uint64_t now_ms,
         took_ms[i] -= base_ms;
     }
     bases->period = period;
-    return MIN((uint64_t)base_ms, (uint64_t)ROUND_TRIP_MS_MAX);
+    return MIN((uint64_t)base_ms, ROUND_TRIP_MS_MAX);
 }
 
 /* Adjusts the flow's window to the latest probe. `sent` is NULL for repair, whose window always

@@ -52,7 +52,7 @@ static void note_distance(const struct peers *peers, struct slowness *slowness, 
 
 void slowness_sample(const struct peers *peers, struct peer *peer, uint64_t took_us)
 {
-    const uint64_t most_us = SAMPLE_MAX * MAX(peers->own_slowness.limit_us, (uint64_t)LATE_US);
+    const uint64_t most_us = SAMPLE_MAX * MAX(peers->own_slowness.limit_us, LATE_US);
     struct slowness *slowness = &peer->slowness;
     uint64_t delay_us;
 

@@ -116,10 +116,9 @@ static bool is_in_region(const struct replica *replica, const struct peer *peer,
 static void ask_to_compare(struct replica *replica, unsigned region)
 {
     const uint64_t last_ms = replica->lag.drops[region].last_ms;
-    struct message message = {
-        .kind = MESSAGE_COMPARE,
-        .loop = replica->env->config.loop,
-        .age_ms = (uint32_t)MIN(replica->env->now_ms - last_ms, (uint64_t)UINT32_MAX)};
+    struct message message = {.kind = MESSAGE_COMPARE,
+                              .loop = replica->env->config.loop,
+                              .age_ms = (uint32_t)MIN(replica->env->now_ms - last_ms, UINT32_MAX)};
 
     cluster_stamp(replica->cluster->epoch, &message);
     MAP_FOR_EACH (struct peer, peer, &replica->peers->table) {
@@ -147,7 +146,7 @@ void lag_tick(struct replica *replica)
             replica->env->now_ms +
             MIN(ASK_MS +
                     (replica->env->now_ms - MIN(replica->env->now_ms, drops->first_ms)) / ASK_PART,
-                (uint64_t)ASK_MS_MAX);
+                ASK_MS_MAX);
         clear_drops(replica, region);
         if (drops->first_ms != 0)
             ask_to_compare(replica, region);

@@ -9,7 +9,7 @@ enum { UNSENT_MAX = 4 << 20 }; /* no large record is read for a link that has th
 
 static bool has_room(const struct replica *replica, const struct reply_link *link)
 {
-    return link->unsent < MIN((uint64_t)UNSENT_MAX, replica->env->limits.peer);
+    return link->unsent < MIN(UNSENT_MAX, replica->env->limits.peer);
 }
 
 struct reply_link *reply_link_of(struct replica *replica, uint64_t id)

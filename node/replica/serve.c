@@ -55,8 +55,7 @@ static void peer_op_free(struct replica *replica, struct peer_op *op)
     epoch_free(TAKE(op->epoch));
     replica->late_ops -= op->late;
     if (op->size > sizeof(*op) + OP_BLOCK_SIZE ||
-        replica->free_op_count >=
-            MIN((uint64_t)FREE_OPS_MAX, replica->env->limits.spare / OP_BLOCK_SIZE)) {
+        replica->free_op_count >= MIN(FREE_OPS_MAX, replica->env->limits.spare / OP_BLOCK_SIZE)) {
         mem_free(op);
         return;
     }
@@ -192,7 +191,7 @@ static uint32_t age_flags(const struct replica *replica, const struct peer_op *r
     const uint64_t date = replica_date(replica, record);
     const uint64_t age = date > read->asked_in ? 0 : read->asked_in + 1 - date;
 
-    return (uint32_t)MIN(age, (uint64_t)MESSAGE_AGE_MAX) << MESSAGE_AGE_SHIFT;
+    return (uint32_t)MIN(age, MESSAGE_AGE_MAX) << MESSAGE_AGE_SHIFT;
 }
 
 /* Returns flags for a retried write: whether this node has applied it, may have forgotten it, or

@@ -152,7 +152,7 @@ void request_free(struct requests *requests, struct request *request)
     assert(requests->env->request_bytes >= request->held);
     requests->env->request_bytes -= request->held;
     if (requests->free_count >=
-        MIN((uint64_t)FREE_REQUESTS_MAX, requests->env->limits.spare / FREE_BUFFER_MAX)) {
+        MIN(FREE_REQUESTS_MAX, requests->env->limits.spare / FREE_BUFFER_MAX)) {
         request_memory_free(request);
         return;
     }

@@ -121,8 +121,8 @@ static void log_slow(struct requests *requests, const struct request *request, e
                 rpc_method_text(request->method), (int)bucket.size, (const char *)bucket.data,
                 (int)key.size, (const char *)key.data, took_us / 1000, rpc_error_text(code),
                 request->answer.client ? "client" : "peer", stage_text(request), held_up.name,
-                held_up.us / 1000, (int)MIN(asked.size, (size_t)ASKED_SIZE_MAX),
-                (const char *)asked.data, unlogged);
+                held_up.us / 1000, (int)MIN(asked.size, ASKED_SIZE_MAX), (const char *)asked.data,
+                unlogged);
 }
 
 void slow_log_request_end(struct requests *requests, const struct request *request,

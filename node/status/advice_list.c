@@ -49,7 +49,7 @@ static bool read_piece(struct reader *reader, struct piece *ret_piece)
                               &ret_piece->command, &ret_piece->text};
     const unsigned level = reader_u8(reader);
 
-    ret_piece->level = (enum verdict)MIN(level % OF_ABSENCE, (unsigned)VERDICT_ALARM);
+    ret_piece->level = (enum verdict)MIN(level % OF_ABSENCE, VERDICT_ALARM);
     ret_piece->of_absence = level >= OF_ABSENCE;
     for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
         *fields[i] = reader_bytes(reader, reader_u16(reader));

@@ -25,7 +25,7 @@ struct store_key store_damage_key(struct store *store, struct log_location locat
         return record.record.key;
     assert(bytes.data != copy->data); /* records in memory are whole */
     buffer_clear(copy);
-    buffer_append(copy, bytes.data, MIN(bytes.size, (size_t)LOG_HEADER_SIZE_MAX));
+    buffer_append(copy, bytes.data, MIN(bytes.size, LOG_HEADER_SIZE_MAX));
     if (log_correct_header(location, copy->data, copy->size) &&
         log_read_header(location, buffer_bytes(copy), &record) == 0)
         return record.record.key;

@@ -40,7 +40,7 @@ bool store_format_take_features(struct bytes *format, uint32_t *features,
     *features |= take_feature(&names, compression_name) ? STORE_FEATURE_COMPRESSION : 0;
     if (bytes_equal(names, bytes_of_string("\n")))
         return true;
-    while (shown < MIN(names.size, (size_t)100) && names.data[shown] >= ' ')
+    while (shown < MIN(names.size, 100) && names.data[shown] >= ' ')
         shown++;
     (void)snprintf(
         ret_error, NODE_ERROR_SIZE,

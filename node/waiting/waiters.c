@@ -135,7 +135,7 @@ static void answer_queue(struct waiting *waiting, struct waiter_queue *queue,
 {
     const struct env *env = waiting->env;
     const uint64_t room =
-        MIN((uint64_t)ANSWERS_BYTES_MAX, inflight_share(&env->config, INFLIGHT_WAITER_ANSWERS));
+        MIN(ANSWERS_BYTES_MAX, inflight_share(&env->config, INFLIGHT_WAITER_ANSWERS));
     struct waiter *next = TAILQ_FIRST(queue), *waiter;
     uint64_t sent = 0;
 

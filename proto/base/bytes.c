@@ -19,7 +19,7 @@ int bytes_compare(struct bytes a, struct bytes b)
 
 void buffer_grow(struct buffer *buffer, size_t more)
 {
-    const size_t least = MAX(2 * buffer->capacity, (size_t)BUFFER_SIZE_MIN);
+    const size_t least = MAX(2 * buffer->capacity, BUFFER_SIZE_MIN);
     uint8_t *data;
 
     assert(more <= SIZE_MAX / 4 - buffer->size);

@@ -19,7 +19,7 @@ static void derive(uint8_t *ret_key, size_t size, const char *purpose, struct by
     crypto_generichash_state state;
     size_t key_size = cluster_key ? CLUSTER_KEY_SIZE : 0;
     uint8_t name_size = (uint8_t)cluster_name.size;
-    int r = crypto_generichash_init(&state, cluster_key, key_size, MAX(size, (size_t)16));
+    int r = crypto_generichash_init(&state, cluster_key, key_size, MAX(size, 16));
 
     r |= crypto_generichash_update(&state, (const uint8_t *)purpose, strlen(purpose) + 1);
     r |= crypto_generichash_update(&state, &name_size, 1);

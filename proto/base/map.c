@@ -29,7 +29,7 @@ static void grow_map(struct map *map)
     struct map old = *map;
 
     assert((old.capacity & (old.capacity - 1)) == 0);
-    map->capacity = MAX((unsigned)CAPACITY_MIN, old.capacity * 2);
+    map->capacity = MAX(CAPACITY_MIN, old.capacity * 2);
     map->at = mem_alloc(map->capacity * sizeof(*map->at));
     for (unsigned i = 0; i < old.capacity; i++)
         if (old.at[i].key)

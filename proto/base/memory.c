@@ -129,8 +129,8 @@ void mem_trim(void)
 void mem_keep_little(size_t block_size, size_t end_size)
 {
 #ifdef __GLIBC__
-    (void)mallopt(M_MMAP_THRESHOLD, (int)MIN(block_size, (size_t)INT_MAX));
-    (void)mallopt(M_TRIM_THRESHOLD, (int)MIN(end_size, (size_t)INT_MAX));
+    (void)mallopt(M_MMAP_THRESHOLD, (int)MIN(block_size, INT_MAX));
+    (void)mallopt(M_TRIM_THRESHOLD, (int)MIN(end_size, INT_MAX));
 #else
     (void)block_size;
     (void)end_size;

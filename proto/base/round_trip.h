@@ -23,7 +23,7 @@ static inline void round_trip_add(struct round_trip *trip, uint64_t took_ms)
 {
     uint64_t most_ms = trip->samples ? trip->ms + trip->ms / 8U + 1 : ROUND_TRIP_MS_MAX;
 
-    trip->ms = (uint16_t)MIN(took_ms, MIN(most_ms, (uint64_t)ROUND_TRIP_MS_MAX));
+    trip->ms = (uint16_t)MIN(took_ms, MIN(most_ms, ROUND_TRIP_MS_MAX));
     if (trip->samples < ROUND_TRIP_SAMPLES_MIN)
         trip->samples++;
 }

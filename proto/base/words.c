@@ -14,7 +14,7 @@ static const char hex_digits[] = "0123456789abcdefABCDEF";
 unsigned word_distance(const char *a, const char *b)
 {
     unsigned row[WORD_SIZE_MAX + 1];
-    size_t columns = MIN(strlen(b), (size_t)WORD_SIZE_MAX);
+    size_t columns = MIN(strlen(b), WORD_SIZE_MAX);
 
     for (unsigned j = 0; j <= columns; j++)
         row[j] = j;
@@ -53,7 +53,7 @@ static size_t find_secret(const char *text)
 
         if (digits >= SECRET_DIGITS_MIN && (at == 0 || text[at - 1] != '/'))
             break;
-        at += MAX(digits, (size_t)1);
+        at += MAX(digits, 1);
     }
     return at;
 }

@@ -399,7 +399,7 @@ int channel_send(struct channel *channel, struct bytes plaintext, struct buffer 
     buffer_reserve(wire, plaintext.size + (plaintext.size / CHANNEL_RECORD_PLAIN_MAX + 2) *
                                               (CHANNEL_HEAD_SIZE + NOISE_TAG_SIZE));
     for (size_t at = 0; at < plaintext.size;) {
-        size_t size = MIN(plaintext.size - at, (size_t)CHANNEL_RECORD_PLAIN_MAX);
+        size_t size = MIN(plaintext.size - at, CHANNEL_RECORD_PLAIN_MAX);
 
         if (!send_record(channel, bytes_of(plaintext.data + at, size), wire)) {
             wire->size = before;

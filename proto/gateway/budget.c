@@ -63,7 +63,7 @@ size_t gateway_room_max(const struct gateway *gateway)
 
 size_t gateway_answer_max(const struct gateway *gateway)
 {
-    return MIN(gateway_budget(gateway->settings) / 8, (size_t)ANSWER_SIZE_MAX);
+    return MIN(gateway_budget(gateway->settings) / 8, ANSWER_SIZE_MAX);
 }
 
 void gateway_count_memory(struct gateway_connection *connection)
@@ -230,7 +230,7 @@ struct gateway_connection *budget_victim(const struct gateway *gateway)
 
     if (gateway_memory_used(gateway) <= usable(gateway))
         return NULL;
-    little = MIN((size_t)TINY_SIZE, usable(gateway) / 2 / MAX(gateway->connection_count, 1U));
+    little = MIN(TINY_SIZE, usable(gateway) / 2 / MAX(gateway->connection_count, 1U));
     TAILQ_FOREACH(connection, &gateway->connections, link)
     {
         if (connection->gone)

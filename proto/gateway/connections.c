@@ -200,7 +200,7 @@ void gateway_request_began(struct gateway_connection *connection)
 static bool output_is_full(const struct gateway_connection *connection)
 {
     return connection->output.size + connection->unsent >=
-           MAX(connection->protocol->output_max, (size_t)GATEWAY_OUTPUT_MAX);
+           MAX(connection->protocol->output_max, GATEWAY_OUTPUT_MAX);
 }
 
 static bool stop_reads_no_more(const struct gateway *gateway)

@@ -120,7 +120,7 @@ int system_limit_try_files(unsigned count)
     int fds[TRIED_FILES_MAX], error = 0;
     unsigned opened = 0;
 
-    while (opened < MIN(count, (unsigned)TRIED_FILES_MAX) && error == 0) {
+    while (opened < MIN(count, TRIED_FILES_MAX) && error == 0) {
         fds[opened] = open("/", O_PATH | O_CLOEXEC);
         if (fds[opened] < 0)
             error = errno;

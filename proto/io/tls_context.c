@@ -59,7 +59,7 @@ static bool is_pkcs7(struct bytes der)
 {
     static const char signed_data[] = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02";
 
-    return memmem(der.data, MIN(der.size, (size_t)17), signed_data, sizeof(signed_data) - 1);
+    return memmem(der.data, MIN(der.size, 17), signed_data, sizeof(signed_data) - 1);
 }
 
 /* Copies PEM text, and repairs three common accidents: a byte order mark from an editor,
@@ -240,7 +240,7 @@ static bool use_authorities(SSL_CTX *ssl, const char *path, bool server, char *r
 /* Connections live long, so sessions are not resumed: each handshake sees today's certificates. */
 static bool choose_protocol(SSL_CTX *ssl)
 {
-    const long least = MAX(SSL_CTX_get_min_proto_version(ssl), (long)TLS1_2_VERSION);
+    const long least = MAX(SSL_CTX_get_min_proto_version(ssl), TLS1_2_VERSION);
 
     (void)SSL_CTX_set_options(ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET |
                                        SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);

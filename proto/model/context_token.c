@@ -18,7 +18,7 @@ static void context_with_newest_retries(struct context *context, const struct ob
 
     id_set_join_retries(dead_of(&retries), dead_ids(object));
     newest = dead_ids(&retries);
-    newest.count = MIN(retries.dead_count, (unsigned)CONTEXT_TOKEN_DEAD_IDS_MAX);
+    newest.count = MIN(retries.dead_count, CONTEXT_TOKEN_DEAD_IDS_MAX);
     if (newest.count < retries.dead_count)
         newest.at += retries.dead_count - newest.count;
     context_with_dead_ids(context, object, newest);

@@ -307,7 +307,7 @@ bool object_outlook(struct bytes bytes, struct object_outlook *ret_outlook)
         if (head[FLAGS_AT] & VERSION_DELETED)
             empty_counter |= kind_is_counter(head[TYPE_AT]);
         if (actor_in(head) != former)
-            outlook.surplus -= MIN(outlook.surplus, (size_t)DOT_SIZE);
+            outlook.surplus -= MIN(outlook.surplus, DOT_SIZE);
         former = actor_in(head);
     }
     if (lifetime_ms > 0 && !plain)

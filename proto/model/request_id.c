@@ -54,7 +54,7 @@ struct request_id request_id_trace(const struct request_id *id, uint64_t serial)
 {
     struct request_id trace = *id;
 
-    request_id_stamp(&trace, (uint64_t)TRACE_MARKER << 32 | MIN(serial, (uint64_t)UINT32_MAX));
+    request_id_stamp(&trace, (uint64_t)TRACE_MARKER << 32 | MIN(serial, UINT32_MAX));
     return trace;
 }
 

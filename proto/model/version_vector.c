@@ -35,7 +35,7 @@ static void version_vector_reserve(struct version_vector *clock, unsigned count)
 {
     if (count <= clock->capacity)
         return;
-    count = MAX(count, (unsigned)CAPACITY_MIN);
+    count = MAX(count, CAPACITY_MIN);
     clock->at = mem_resize(clock->at, count, sizeof(*clock->at));
     clock->capacity = count;
 }

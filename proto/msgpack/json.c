@@ -30,7 +30,7 @@ static json_t *json_of_object(const msgpack_object *object)
     case MSGPACK_OBJECT_BOOLEAN:
         return json_boolean(object->via.boolean);
     case MSGPACK_OBJECT_POSITIVE_INTEGER:
-        return json_integer((json_int_t)MIN(object->via.u64, (uint64_t)INT64_MAX));
+        return json_integer((json_int_t)MIN(object->via.u64, INT64_MAX));
     case MSGPACK_OBJECT_NEGATIVE_INTEGER:
         return json_integer((json_int_t)object->via.i64);
     case MSGPACK_OBJECT_FLOAT32:

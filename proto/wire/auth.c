@@ -257,12 +257,11 @@ static int decode_token(const struct bytes *words, unsigned count, struct auth_t
     if (count < 3 || !is_name(words[0]) || !auth_role_of(words[1], &ret_token->role))
         return AUTH_E_MALFORMED;
     memcpy(ret_token->name, words[0].data, words[0].size);
-    for (; at < MIN(count, (unsigned)WORDS_MAX) && memchr(words[at].data, '=', words[at].size);
-         at++) {
+    for (; at < MIN(count, WORDS_MAX) && memchr(words[at].data, '=', words[at].size); at++) {
         if (!decode_limit(words[at], ret_token))
             return AUTH_E_LIMIT;
     }
-    if (at == MIN(count, (unsigned)WORDS_MAX) ||
+    if (at == MIN(count, WORDS_MAX) ||
         !hex_decode(words[at], ret_token->digest, sizeof(ret_token->digest)))
         return AUTH_E_MALFORMED;
     while (++at < count) {

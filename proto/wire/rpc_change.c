@@ -125,7 +125,7 @@ static int find_part(struct walk *walk, enum part *ret_part)
     static_assert(DATA_COUNTER == 1 && DATA_SET == 2 && DATA_MAP == 3, "the number of parts");
     if (r)
         return r;
-    for (unsigned part = 0; part < MIN((unsigned)type, (unsigned)PART_COUNT); part++) {
+    for (unsigned part = 0; part < MIN((unsigned)type, PART_COUNT); part++) {
         *ret_part = part;
         if (bytes_equal(name, bytes_of_string(part_names[part])))
             return 0;

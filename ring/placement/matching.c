@@ -50,7 +50,7 @@ static void give(struct matching *m, unsigned partition, unsigned node)
 
 static unsigned slack_per_mille(unsigned node_count)
 {
-    unsigned nodes = MIN(MAX(node_count, (unsigned)SLACK_MIN_NODES), (unsigned)SLACK_MAX_NODES);
+    unsigned nodes = MIN(MAX(node_count, SLACK_MIN_NODES), SLACK_MAX_NODES);
 
     return SLACK_MIN + (SLACK_MAX - SLACK_MIN) * (nodes - SLACK_MIN_NODES) /
                            (SLACK_MAX_NODES - SLACK_MIN_NODES);
@@ -119,7 +119,7 @@ static uint64_t *edges_new(const struct placement_input *input, const struct cos
                 edges[count++] = edge_of(c, p, i);
         }
     }
-    spare = mem_resize(NULL, MAX(count, (size_t)1), sizeof(*spare));
+    spare = mem_resize(NULL, MAX(count, 1), sizeof(*spare));
     sort_edges(edges, spare, count);
     *ret_count = count;
     return TAKE(edges);

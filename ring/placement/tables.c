@@ -217,7 +217,7 @@ void tables_measure(struct layout *layout, const struct layout_member *members)
         region->owner_first = layout->owner_count;
         region->owner_count = MIN(owning, region->copies);
         region->order_first = layout->order_count;
-        region->order_count = MIN(owning, (unsigned)PREFLIST_MAX);
+        region->order_count = MIN(owning, PREFLIST_MAX);
         layout->owner_count += region->owner_count;
         layout->order_count += region->order_count;
     }

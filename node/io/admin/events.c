@@ -82,7 +82,7 @@ void events_record_changes(struct events *events, const struct metrics *metrics,
 
 void events_pack(const struct events *events, uint64_t now_ms, struct buffer *packed)
 {
-    const uint32_t count = (uint32_t)MIN(events->count, (uint64_t)EVENTS_MAX);
+    const uint32_t count = (uint32_t)MIN(events->count, EVENTS_MAX);
 
     pack_array(packed, count);
     for (uint32_t back = 1; back <= count; back++) {

@@ -187,7 +187,7 @@ void figures_decode_levels(struct figures_reader day, struct level_counts *ret_l
 
     skip_intervals(&day.bytes);
     rows = reader_varint(&day.bytes);
-    for (unsigned row = 0; row < MIN(rows, (uint64_t)LEVEL_ROWS); row++)
+    for (unsigned row = 0; row < MIN(rows, LEVEL_ROWS); row++)
         read_list(&day.bytes, levels.of[row], LEVEL_COUNTS);
     *ret_levels = day.bytes.failed ? (struct level_counts){0} : levels;
 }

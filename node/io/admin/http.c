@@ -183,7 +183,7 @@ static bool may_begin(struct bytes begun)
 
 int http_parse(struct bytes bytes, struct http_request *ret_request, enum http_status *ret_status)
 {
-    struct head head = {.rest = bytes_of(bytes.data, MIN(bytes.size, (size_t)HTTP_HEAD_SIZE_MAX))};
+    struct head head = {.rest = bytes_of(bytes.data, MIN(bytes.size, HTTP_HEAD_SIZE_MAX))};
     struct http_request request = {0};
     enum http_status status;
     struct bytes line;

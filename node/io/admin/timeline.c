@@ -61,7 +61,7 @@ void timeline_extend_day(struct timeline *day, const struct timeline *timeline)
 
 static unsigned count_intervals(const struct timeline *timeline)
 {
-    return timeline->count ? (unsigned)MIN(timeline->count, (uint64_t)TIMELINE_POINTS) - 1 : 0;
+    return timeline->count ? (unsigned)MIN(timeline->count, TIMELINE_POINTS) - 1 : 0;
 }
 
 bool timeline_interval(const struct timeline *timeline, unsigned back,

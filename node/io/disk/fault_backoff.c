@@ -9,7 +9,7 @@ void fault_backoff_note(struct fault_backoff *backoff, uint64_t now_us)
 
     assert(!fault_backoff_is_paused(backoff, now_us));
     if (calm_periods == 0 && backoff->until_us > 0)
-        backoff->steps = MIN(backoff->steps + 1, (unsigned)STEPS_MAX);
+        backoff->steps = MIN(backoff->steps + 1, STEPS_MAX);
     else
         backoff->steps -= (unsigned)MIN(calm_periods, (uint64_t)backoff->steps);
     backoff->until_us = now_us + ((uint64_t)FIRST_PAUSE_US << 2 * backoff->steps);

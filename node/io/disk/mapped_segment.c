@@ -93,7 +93,7 @@ void mapped_segment_prefetch(const struct mapped_segment *mapped, uint64_t offse
 {
     if (!within(mapped, offset, size))
         return;
-    size = MIN(size, (uint64_t)FETCH_MAX);
+    size = MIN(size, FETCH_MAX);
     for (uint64_t at = offset & ~(uint64_t)(LINE_SIZE - 1); at < offset + size; at += LINE_SIZE)
         __builtin_prefetch(mapped->data + at);
 }

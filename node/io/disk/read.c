@@ -77,8 +77,8 @@ static void run_read(struct job *job)
 
 static void start_reads(struct disk *disk)
 {
-    const uint64_t bytes_max = MIN(disk->helper_bytes_max ? disk->helper_bytes_max : UINT64_MAX,
-                                   (uint64_t)HELPER_BYTES_MAX);
+    const uint64_t bytes_max =
+        MIN(disk->helper_bytes_max ? disk->helper_bytes_max : UINT64_MAX, HELPER_BYTES_MAX);
     struct job_list started = {0};
 
     while (disk->first_read && disk->helper_reads < HELPER_READS_MAX) {

@@ -320,7 +320,7 @@ void connection_seal(struct connection *connection)
     if (connection->state == CONNECTION_ENDED || content.size == 0 ||
         output_pending(&connection->output).size >= SEAL_SIZE)
         return;
-    content.size = MIN(content.size, (size_t)SEAL_SIZE);
+    content.size = MIN(content.size, SEAL_SIZE);
     connection->set->type->seal(connection, content, output_buffer(&connection->output));
     output_sent(&connection->content, content.size);
     connection_count_unsent(connection);

@@ -28,10 +28,10 @@ static size_t read_size(const struct connection *connection)
         return READ_OPENING;
     if (connection->granted > 0 || connections_buffer_much_input(set, 0))
         share = 0;
-    share = set->curbed ? READ_CURBED : MAX(share, (size_t)READ_SIZE_MIN);
+    share = set->curbed ? READ_CURBED : MAX(share, READ_SIZE_MIN);
     if (set->granted_max > 0 && set->kept > set->kept_max / 2)
         share = READ_CURBED;
-    return MIN((size_t)READ_SIZE, MAX(share, need > kept ? need - kept : 0));
+    return MIN(READ_SIZE, MAX(share, need > kept ? need - kept : 0));
 }
 
 /* Reads from the connections in `readers`, beginning at `next`, until `arrived` is full. Returns

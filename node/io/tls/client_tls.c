@@ -393,9 +393,8 @@ void client_tls_limit(struct client_tls *tls, const struct buffer_limits *limits
 {
     const uint64_t handshakes = limits->handshakes / HANDSHAKE_BYTES;
 
-    tls->handshakes_max =
-        (unsigned)MIN(MAX(handshakes, (uint64_t)HANDSHAKES_MIN), (uint64_t)HANDSHAKES_MAX);
-    tls->connections_max = (unsigned)MIN(limits->tls / CONNECTION_BYTES, (uint64_t)UINT32_MAX);
+    tls->handshakes_max = (unsigned)MIN(MAX(handshakes, HANDSHAKES_MIN), HANDSHAKES_MAX);
+    tls->connections_max = (unsigned)MIN(limits->tls / CONNECTION_BYTES, UINT32_MAX);
 }
 
 int client_tls_init(struct client_tls *tls, struct certificates *certificates,

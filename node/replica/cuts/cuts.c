@@ -93,7 +93,7 @@ uint32_t cuts_rest_ms(const struct replica *replica, enum cut_kind kind)
     const uint64_t now_us = replica->env->now_us;
 
     return (uint32_t)MIN((MAX(replica->cuts.rested_us[kind], now_us) - now_us + 999) / 1000,
-                         (uint64_t)UINT32_MAX);
+                         UINT32_MAX);
 }
 
 /* A backup that was killed has not ended its cut, and must not keep the next ones out. */
@@ -196,8 +196,7 @@ bool cuts_pause_covers(const struct cuts *cuts, struct bytes name)
 static void report(struct replica *replica, struct cut *cut, const struct store_key *key,
                    bool is_home)
 {
-    const uint64_t room =
-        MIN((uint64_t)WAITING_BYTES_MAX, replica->env->limits.room / WAITING_PART);
+    const uint64_t room = MIN(WAITING_BYTES_MAX, replica->env->limits.room / WAITING_PART);
 
     if (cut->reports.failed || !owns_position(replica, key->position))
         return;

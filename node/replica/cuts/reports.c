@@ -179,7 +179,7 @@ bool reports_want_reading(const struct reports *reports)
 
 void reports_read_ahead(struct replica *replica, struct reports *reports)
 {
-    const unsigned count = (unsigned)MIN(reports->added - reports->read, (uint64_t)BATCH_MAX);
+    const unsigned count = (unsigned)MIN(reports->added - reports->read, BATCH_MAX);
     struct report_batch *batch = mem_alloc(sizeof(*batch) + count * sizeof(*batch->reads));
 
     assert(reports_want_reading(reports));

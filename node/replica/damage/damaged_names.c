@@ -62,7 +62,7 @@ void damaged_names_tick(struct replica *replica)
         return;
     drop_repaired(replica);
     store_status(replica->store, &status);
-    if (names->reading || names->count >= MIN(status.unreadable, (uint64_t)DAMAGED_NAMES_MAX) ||
+    if (names->reading || names->count >= MIN(status.unreadable, DAMAGED_NAMES_MAX) ||
         replica->env->now_ms < names->resume_ms)
         return;
     do {

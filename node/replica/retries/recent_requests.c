@@ -101,7 +101,7 @@ void recent_limit_memory(struct recent *recent, uint64_t bytes)
 {
     const uint64_t tables = MAX(bytes / sizeof(struct table), UINT64_C(2));
 
-    recent->count_max = (unsigned)MIN(tables, (uint64_t)RECENT_TABLES_MAX);
+    recent->count_max = (unsigned)MIN(tables, RECENT_TABLES_MAX);
 }
 
 /* Puts an empty table in front of the full one. It reuses the oldest table if that has expired, or

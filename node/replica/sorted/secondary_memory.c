@@ -95,7 +95,7 @@ static uint64_t scaled(uint64_t bytes, uint64_t records, uint64_t former_records
 static uint64_t full_size(const struct replica *replica, const struct sorted_index *index)
 {
     const uint64_t bytes = names_memory(&index->set.names);
-    const uint64_t taken = MAX(index->set.taken, (uint64_t)SAMPLE_RECORDS);
+    const uint64_t taken = MAX(index->set.taken, SAMPLE_RECORDS);
 
     if (index->state != SORTED_BUILDING || !replica->open)
         return bytes;
@@ -159,7 +159,7 @@ static void give_up(struct replica *replica, struct sorted_index *index)
 
     *shortage = (struct secondary_shortage){
         .since_ms = replica->env->now_ms,
-        .pause_ms = MIN(MAX(pause_ms, (uint64_t)PAUSE_MS_MIN), (uint64_t)PAUSE_MS_MAX),
+        .pause_ms = MIN(MAX(pause_ms, PAUSE_MS_MIN), PAUSE_MS_MAX),
         .needed_bytes = full_size(replica, index),
         .records = replica->open ? secondary_records(replica, index) : 0,
         .failed_bytes = (uint64_t)(bytes + MAX(room, INT64_C(0)))};

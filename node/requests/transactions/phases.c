@@ -49,9 +49,8 @@ static void begin_attempt(struct requests *requests, struct transaction *txn)
 {
     if (txn->attempts < 2)
         txn->base.age = requests->env->wall_us;
-    txn->base.patience_ms = txn->attempts == 0
-                                ? PATIENCE_MS_FIRST
-                                : MIN(2 * txn->base.patience_ms, (uint32_t)PATIENCE_MS_MAX);
+    txn->base.patience_ms =
+        txn->attempts == 0 ? PATIENCE_MS_FIRST : MIN(2 * txn->base.patience_ms, PATIENCE_MS_MAX);
     txn->base.epoch = epoch_now(requests);
     transaction_draw_attempt(requests, txn);
     txn->outcome = OUTCOME_OPEN;

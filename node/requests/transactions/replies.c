@@ -349,7 +349,7 @@ void transaction_prime_home(struct requests *requests, struct transaction *txn)
         return;
     call = call_register(requests, (struct call_for){CALL_STEP, txn, 0}, home,
                          &(struct step){.kind = STEP_PEEK, .write.action = REGISTER_PUT},
-                         MAX(timeout_of(requests->env, txn), (uint32_t)CLEANUP_MS));
+                         MAX(timeout_of(requests->env, txn), CLEANUP_MS));
     if (call)
         call_abandon(call);
 }

@@ -58,7 +58,7 @@ bool dictionary_train(struct dictionary *dictionary, const struct samples *sampl
 
     for (unsigned i = 0; i < samples->count; at += samples->sizes[i++]) {
         const struct bytes sample = bytes_of(samples->bytes.data + at, samples->sizes[i]);
-        const size_t excerpt = MIN(sample.size, (size_t)EXCERPT_SIZE_MAX);
+        const size_t excerpt = MIN(sample.size, EXCERPT_SIZE_MAX);
 
         if (contents.size * SAMPLES_PER_EXCERPT <= at &&
             contents.size + excerpt <= CODEC_DICTIONARY_SIZE_MAX)

@@ -179,7 +179,7 @@ bool store_dictionaries_next_read(const struct store *store, struct effect *ret_
     file = &dictionaries->files[dictionaries->next_file];
     *ret_read = (struct effect){.kind = EFFECT_DISK_READ,
                                 .file = file->id,
-                                .size = MAX(MIN(file->size, (uint64_t)FILE_SIZE_MAX), UINT64_C(1))};
+                                .size = MAX(MIN(file->size, FILE_SIZE_MAX), UINT64_C(1))};
     return true;
 }
 

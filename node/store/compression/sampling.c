@@ -36,8 +36,7 @@ void store_probe_fini(struct store_probe *probe)
 static bool is_due(const struct store *store, const struct segment *segment)
 {
     const bool eager = store->options.compress_eagerly;
-    const uint64_t bytes_min =
-        eager ? 1 : MIN(store->options.segment_bytes / 8, (uint64_t)PLAIN_BYTES_MIN);
+    const uint64_t bytes_min = eager ? 1 : MIN(store->options.segment_bytes / 8, PLAIN_BYTES_MIN);
 
     /* A full compaction has just made a dictionary for the next segment of its sweep, and a new one
      * would displace it. */
@@ -69,7 +68,7 @@ static void begin_window(struct store *store)
                      WINDOW_BYTES);
     store_scan_skip(&probe->scan, from);
     probe->window_bytes = 0;
-    probe->window_end = from + MIN(width, (uint64_t)WINDOW_READ_MAX);
+    probe->window_end = from + MIN(width, WINDOW_READ_MAX);
     probe->state = PROBE_READ;
 }
 

@@ -140,7 +140,7 @@ static struct hint *add_hint(struct store_hints *hints, const struct store_key *
     if (hints->head_bits == 0 || hints->count >> hints->head_bits != 0)
         rehash(hints);
     if (hints->count == hints->capacity)
-        resize_slots(hints, MAX((uint32_t)CAPACITY_MIN, hints->capacity + hints->capacity / 2));
+        resize_slots(hints, MAX(CAPACITY_MIN, hints->capacity + hints->capacity / 2));
     slot = &hints->slots[hints->count++];
     *slot = (struct hint){
         .position = key->position,
@@ -249,7 +249,7 @@ bool store_hints_walk(const struct store_hints *hints, const struct store_target
 {
     /* Walks backward, so a hint that moves into a gap was already visited. */
     uint64_t left = *cursor ? MIN(*cursor - 1, (uint64_t)hints->count) : hints->count;
-    const uint64_t stop = left - MIN(left, (uint64_t)WALK_MAX);
+    const uint64_t stop = left - MIN(left, WALK_MAX);
     const struct hint *slot = NULL;
 
     assert(target->id == 0 || target->loop < target->loops);

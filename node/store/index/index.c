@@ -343,7 +343,7 @@ struct entry *store_index_add(struct store_index *index, const struct entry *ent
     assert(entry->sizes != 0);
     if (index->table.at && index->moved < INDEX_SHARDS)
         move_next(index);
-    else if (index->count >= MAX(index->full, (uint64_t)TABLE_FROM) || table_is_wasteful(index))
+    else if (index->count >= MAX(index->full, TABLE_FROM) || table_is_wasteful(index))
         begin_table(index);
     if (shard->count >= shard->capacity - shard->capacity / 32)
         move_shard_to_own_array(index, shard, grown(shard->capacity), 0);

@@ -76,7 +76,7 @@ void store_candidates_describe(struct entry *entry, struct bytes object)
         return;
     if (outlook.deleted)
         entry->flags |= ENTRY_DELETED;
-    else if (!hint && (outlook.surplus * STRIP_GAIN >= MIN(object.size, (size_t)STRIP_SIZE_MAX) ||
+    else if (!hint && (outlook.surplus * STRIP_GAIN >= MIN(object.size, STRIP_SIZE_MAX) ||
                        outlook.drops_counter))
         entry->flags |= ENTRY_SURPLUS;
     due_ms = MIN(outlook.expiry_ms, outlook.end_ms);
@@ -268,7 +268,7 @@ void store_expire(struct store *store, uint64_t wall_ms)
         candidates->due_s = MIN(candidates->due_s, candidates->ranges[candidates->left].due_s);
     }
     candidates->rests_until_ms =
-        store->now_ms + MIN(candidates->visited / ENTRIES_PER_MS, (uint64_t)REST_MS_MAX);
+        store->now_ms + MIN(candidates->visited / ENTRIES_PER_MS, REST_MS_MAX);
 }
 
 /* --- The source --- */

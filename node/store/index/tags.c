@@ -55,7 +55,7 @@ unsigned tags_find_own(const struct store_tag_table *table, uint64_t id)
  * such a key, and a small one seldom. */
 static bool earns_own_tag(const struct store_tag_table *table, uint64_t id, uint32_t fingerprint)
 {
-    const unsigned scarce = table->taken - MIN(table->taken, (unsigned)AMPLE_TAGS);
+    const unsigned scarce = table->taken - MIN(table->taken, AMPLE_TAGS);
     const uint64_t size = UINT64_C(1) << scarce / TAGS_PER_DOUBLING;
 
     return table->counts[bucket_id_shared_tag(id)] + 1 >= size && fingerprint % size == 0;

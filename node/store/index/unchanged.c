@@ -29,7 +29,7 @@ static size_t capacity_allowed(const struct store *store)
     const uint64_t bytes =
         MIN(store->notices.key_bytes_max / MEMORY_PART, notices_memory_left(store));
 
-    return MAX((size_t)AGES_FREE, MIN((uint64_t)AGES_MAX, bytes / sizeof(struct state_age)));
+    return MAX(AGES_FREE, MIN(AGES_MAX, bytes / sizeof(struct state_age)));
 }
 
 /* Drops the ages of replaced records, and then the oldest, until a quarter of the block is free. */
@@ -55,7 +55,7 @@ void unchanged_give_way(struct store *store)
     const size_t allowed = capacity_allowed(store);
 
     if (all->capacity > allowed)
-        resize(all, MAX((size_t)AGES_FREE, allowed / 4 * 3));
+        resize(all, MAX(AGES_FREE, allowed / 4 * 3));
 }
 
 static void make_room(struct store *store)
@@ -65,7 +65,7 @@ static void make_room(struct store *store)
 
     for (size_t i = 0; i < all->count; i++)
         live += !all->ages[i].replaced;
-    resize(all, MIN(MAX((size_t)AGES_FREE, 2 * live), capacity_allowed(store)));
+    resize(all, MIN(MAX(AGES_FREE, 2 * live), capacity_allowed(store)));
 }
 
 /* --- ages --- */

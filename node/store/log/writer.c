@@ -207,7 +207,7 @@ static struct write *open_write(struct store_writer *writer, size_t size)
         const size_t last = nth(writer, writer->count - 2)->bytes.size;
 
         buffer_reserve(&write->bytes, last > BUFFER_KEPT_MAX
-                                          ? MIN(last + size, (size_t)CHUNK_SIZE_MAX)
+                                          ? MIN(last + size, CHUNK_SIZE_MAX)
                                           : MIN(last, (size_t)BUFFER_KEPT_MAX / 2));
     }
     writer->open = true;

@@ -51,10 +51,10 @@ static uint64_t slice_bytes(const struct store *store)
     const uint64_t most = store_memory_buffer(store, 4 * STOP_SLICE_BYTES) / 4;
 
     if (store->options.checkpoint_bytes)
-        return MIN(store->options.checkpoint_bytes / 64, (uint64_t)SLICE_BYTES);
+        return MIN(store->options.checkpoint_bytes / 64, SLICE_BYTES);
     if (store->stopping)
         return most;
-    return MIN(MAX(lag_of(store), (uint64_t)SLICE_BYTES), most);
+    return MIN(MAX(lag_of(store), SLICE_BYTES), most);
 }
 
 /* A checkpoint may use the disk's reserve, but leaves one segment for deletes. */

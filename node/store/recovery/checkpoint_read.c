@@ -316,7 +316,7 @@ bool store_load_next(struct store *store, struct store_load *load, struct effect
         ret_read->file = current_checkpoint(load)->id;
         if (load->scan.segment != ret_read->file) {
             store_scan_start(&load->scan, store->options.store_id, ret_read->file,
-                             MIN(current_checkpoint(load)->size, (uint64_t)CHECKPOINT_ROOT_SIZE),
+                             MIN(current_checkpoint(load)->size, CHECKPOINT_ROOT_SIZE),
                              CHECKPOINT_ROOT_SIZE);
         }
         if (!load->rooted && load->scan.fed < load->scan.size) {

@@ -488,7 +488,7 @@ static void sort_out_files(struct store_recovery *recovery, const struct store_s
             continue;
         }
         recovery->files[recovery->file_count++] =
-            (struct file){.id = files[i].id, .size = MIN(files[i].size, (uint64_t)UINT32_MAX)};
+            (struct file){.id = files[i].id, .size = MIN(files[i].size, UINT32_MAX)};
         recovery->segment_max = files[i].id;
     }
 }

@@ -140,7 +140,7 @@ static void prefetch_item(const struct store *store, const struct compaction_ite
 {
     const struct buffer *held = &store->compaction.held;
 
-    mem_prefetch(held->data + item->at, MIN(held->size - item->at, (size_t)BYTES_AHEAD));
+    mem_prefetch(held->data + item->at, MIN(held->size - item->at, BYTES_AHEAD));
     store_index_prefetch(&store->index, item->position);
 }
 
@@ -476,7 +476,7 @@ static void read_victim(struct store *store, struct effects *effects)
     compaction->tag = STORE_TAG_OWN | ++store->next_tag;
     read.to = compaction->tag;
     compaction->scan.read_size =
-        MIN(MAX(compaction->budget, store_pace_step(store)), (uint64_t)SCAN_READ_SIZE);
+        MIN(MAX(compaction->budget, store_pace_step(store)), SCAN_READ_SIZE);
     if (compaction->short_read > 0)
         compaction->scan.read_size = MIN(compaction->scan.read_size, compaction->short_read);
     store_scan_want(&compaction->scan, &read.offset, &read.size);

@@ -61,8 +61,8 @@ static void move_behind(struct store *store, uint64_t position)
     search->next = position + 1;
     search->running = position != UINT64_MAX;
     if (!search->running && search->later_segment == 0) {
-        search->rests_until_ms = store->now_ms + MIN(REST_MS_MIN + search->visited / ENTRIES_PER_MS,
-                                                     (uint64_t)REST_MS_MAX);
+        search->rests_until_ms =
+            store->now_ms + MIN(REST_MS_MIN + search->visited / ENTRIES_PER_MS, REST_MS_MAX);
     }
 }
 

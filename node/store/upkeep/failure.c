@@ -15,8 +15,7 @@ static void plan_repetition(struct store *store, uint64_t from)
         return;
     }
     failure->repeat_from = from;
-    failure->pause_ms =
-        MIN(MAX(2 * failure->pause_ms, (uint64_t)PAUSE_MS_MIN), (uint64_t)PAUSE_MS_MAX);
+    failure->pause_ms = MIN(MAX(2 * failure->pause_ms, PAUSE_MS_MIN), PAUSE_MS_MAX);
     failure->repeat_ms = store->now_ms + failure->pause_ms;
 }
 

@@ -46,7 +46,7 @@ uint64_t store_pace_step(const struct store *store)
  * segments that are due. */
 static uint64_t pace_of(const struct store_victims *victims)
 {
-    return MIN(PACE_MIN + victims->count + victims->waiting, (unsigned)PACE_MAX);
+    return MIN(PACE_MIN + victims->count + victims->waiting, PACE_MAX);
 }
 
 /* After a pause of the machine, one turn takes all the puts that have queued up. If compaction made
@@ -56,8 +56,7 @@ static uint64_t put_bytes_due(const struct store *store)
 {
     const uint64_t bytes = store->compaction.put_bytes;
 
-    return store_pace_applies(store) ? MAX(bytes / SPREAD_TURNS, MIN(bytes, (uint64_t)PACED_SIZE))
-                                     : bytes;
+    return store_pace_applies(store) ? MAX(bytes / SPREAD_TURNS, MIN(bytes, PACED_SIZE)) : bytes;
 }
 
 void store_pace_renew(struct store *store)
@@ -66,7 +65,7 @@ void store_pace_renew(struct store *store)
     const uint64_t by_time = (store->now_ms - compaction->renewed_ms) * PACED_BYTES_PER_MS;
     const uint64_t put_bytes = put_bytes_due(store);
     const uint64_t earned =
-        MAX(pace_of(&compaction->victims) * put_bytes, MIN(by_time, (uint64_t)SCAN_TURN_SIZE));
+        MAX(pace_of(&compaction->victims) * put_bytes, MIN(by_time, SCAN_TURN_SIZE));
 
     assert(compaction->renewed_ms <= store->now_ms);
     compaction->budget = 0;
@@ -75,7 +74,7 @@ void store_pace_renew(struct store *store)
         compaction->budget = store_reorder_is_behind(store) ? PACED_SIZE : 0;
         return;
     }
-    compaction->budget = MIN(MAX(earned, store_pace_step(store)), (uint64_t)BUDGET_MAX);
+    compaction->budget = MIN(MAX(earned, store_pace_step(store)), BUDGET_MAX);
     compaction->put_bytes -= put_bytes;
     compaction->renewed_ms = store->now_ms;
 }

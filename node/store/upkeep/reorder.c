@@ -128,8 +128,7 @@ static void begin_pass(struct store *store, const struct store_victims *victims)
 
     assert(!reorder->runs && victims->live > 0);
     rounds = 1 + (victims->live - 1) / store_held_reorder_max(store, victims->live);
-    reorder->rounds =
-        store->options.reorder_eagerly ? 2 : (unsigned)MIN(rounds, (uint64_t)ROUNDS_MAX);
+    reorder->rounds = store->options.reorder_eagerly ? 2 : (unsigned)MIN(rounds, ROUNDS_MAX);
     reorder->round = 0;
     separate_copies_from_puts(store, false);
     reorder->runs = true;
@@ -214,8 +213,7 @@ void store_reorder_end_pass(struct store *store)
     if (reorder->runs && reorder->live_bytes >= store->options.segment_bytes / 2 &&
         fresh_since(store, reorder->fresh_bytes) * LEAD_MIN > reorder->live_bytes &&
         !store->options.reorder_eagerly) {
-        reorder->rate_max =
-            MIN(reorder->live_bytes * 1000 / took_ms / LEAD_MIN, (uint64_t)RATE_MAX);
+        reorder->rate_max = MIN(reorder->live_bytes * 1000 / took_ms / LEAD_MIN, RATE_MAX);
         reorder->rate_max_until_ms = store->now_ms + REST_FACTOR * took_ms;
     }
     reorder->runs = false;

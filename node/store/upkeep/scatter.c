@@ -62,7 +62,7 @@ static void begin_survey(struct store *store)
     }
     scatter->zones = mem_alloc(zones * sizeof(*scatter->zones));
     scatter->visited = 0;
-    scatter->wanted = (uint32_t)MIN(MIN(wanted, store->index.count), (uint64_t)UINT32_MAX);
+    scatter->wanted = (uint32_t)MIN(MIN(wanted, store->index.count), UINT32_MAX);
 }
 
 /* A step forward is no jump, because the records in between may be dead. Nor is a return to a zone

@@ -61,12 +61,12 @@ static void begin_pass(struct store *store, uint64_t wall_ms)
 
 static void end_pass(struct store_scrub *scrub, uint64_t now_ms, uint64_t wall_ms)
 {
-    const uint64_t rest_ms = MAX(REST_FACTOR * (now_ms - scrub->begin_ms), (uint64_t)REST_MS_MIN);
+    const uint64_t rest_ms = MAX(REST_FACTOR * (now_ms - scrub->begin_ms), REST_MS_MIN);
 
     assert(scrub->tag == 0);
     assert(scrub->begin_ms <= now_ms);
     store_scan_fini(&scrub->scan);
-    scrub->begin_ms = now_ms + (scrub->resumed ? 0 : MIN(rest_ms, (uint64_t)REST_MS_MAX));
+    scrub->begin_ms = now_ms + (scrub->resumed ? 0 : MIN(rest_ms, REST_MS_MAX));
     scrub->place = (struct store_scrub_place){.ended_wall_ms = wall_ms};
     scrub->runs = false;
     scrub->passes += !scrub->resumed;
@@ -78,7 +78,7 @@ static uint64_t read_size(const struct store *store, uint64_t usual)
 {
     const uint64_t due = store->scrub.rate * (store->now_ms - store->scrub.read_ms) / 1000;
 
-    return MAX(MIN(usual, (uint64_t)READ_SIZE), MIN(due, (uint64_t)READ_SIZE_MAX));
+    return MAX(MIN(usual, READ_SIZE), MIN(due, READ_SIZE_MAX));
 }
 
 void store_scrub(struct store *store, uint64_t bytes, uint64_t wall_ms, struct effects *effects)

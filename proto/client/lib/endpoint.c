@@ -329,6 +329,6 @@ void endpoint_failed(struct endpoint *endpoint, const char *reason, uint64_t now
         endpoint->stalled_for--;
     endpoint->unauthorized = false;
     endpoint->failed_us = now_us;
-    endpoint->retry_us = now_us + MIN(pause_us, (uint64_t)ENDPOINT_BACKOFF_US_MAX);
+    endpoint->retry_us = now_us + MIN(pause_us, ENDPOINT_BACKOFF_US_MAX);
     (void)snprintf(endpoint->reason, sizeof(endpoint->reason), "%s", reason);
 }

@@ -49,7 +49,7 @@ static void begin_avoiding(struct client_turn *turn, struct node_health *health)
 
     if (health_is_unfit_or_slow(health))
         return;
-    health->pause_us = relapse ? MIN(2 * health->pause_us, (uint64_t)PAUSE_US_MAX) : PAUSE_US;
+    health->pause_us = relapse ? MIN(2 * health->pause_us, PAUSE_US_MAX) : PAUSE_US;
     health->ping_us = turn->now_us + health->pause_us;
     turn->client->ping_us = MIN(turn->client->ping_us, health->ping_us);
 }
@@ -136,7 +136,7 @@ void health_measure_zones(struct client *client)
 
 static uint64_t far_us(const struct endpoint *endpoint)
 {
-    return ROUND_TRIPS * MIN(endpoint->zone_shortest_us, (uint64_t)HEALTH_ROUND_TRIP_US_MAX);
+    return ROUND_TRIPS * MIN(endpoint->zone_shortest_us, HEALTH_ROUND_TRIP_US_MAX);
 }
 
 void health_note_answer(struct client_turn *turn, unsigned index, struct link *link,

@@ -9,7 +9,7 @@ enum { SOON_MS = 100, SOON_ATTEMPTS = 4, SOON_MARGIN_US = 400 * 1000 };
 
 void repeats_queue(struct client_turn *turn, struct pending *pending, unsigned index, bool at_once)
 {
-    const unsigned shift = MIN(pending->attempts, (unsigned)REPEATS_SHIFT_MAX);
+    const unsigned shift = MIN(pending->attempts, REPEATS_SHIFT_MAX);
 
     assert(pending->attempts > 0);
     pending->avoid = (int)index;
@@ -122,7 +122,7 @@ bool repeats_try_elsewhere(struct client_turn *turn, struct pending *pending, un
         return false;
     pending->refused_by[pending->refusal_count++] = (int)index;
     pending->refusal_final_us =
-        turn->now_us + MIN((pending->deadline_us - turn->now_us) / 4, (uint64_t)CLIENT_GREET_US);
+        turn->now_us + MIN((pending->deadline_us - turn->now_us) / 4, CLIENT_GREET_US);
     pending_move(&turn->client->pending, pending, PENDING_WAITING);
     return true;
 }

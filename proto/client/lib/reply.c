@@ -268,7 +268,7 @@ struct bytes reply_reason_in(const struct rpc_response *response)
     if (!unpack_part(&details, response->result) ||
         !unpack_bytes(unpack_find(&details.root, "reason"), &reason))
         return bytes_of_string("");
-    return bytes_of(reason.data, MIN(reason.size, (size_t)MESSAGE_SIZE_MAX));
+    return bytes_of(reason.data, MIN(reason.size, MESSAGE_SIZE_MAX));
 }
 
 /* A failure has no views, so take_memory has put the reason right behind its details. */
@@ -291,7 +291,7 @@ static void fill_failure(struct shoal_reply *reply, const struct rpc_response *r
     struct bytes code = response->code, message = response->message;
 
     code.size = MIN(code.size, sizeof(reply->code) - 1);
-    message.size = MIN(message.size, (size_t)MESSAGE_SIZE_MAX);
+    message.size = MIN(message.size, MESSAGE_SIZE_MAX);
     (void)take_memory(reply, &parts, response->result, message, node);
     (void)copy_printable(reply->code, code);
     fill_details(reply, details);

@@ -51,8 +51,7 @@ uint64_t stalls_extra_us(const struct client *client, const struct endpoint *end
         if (other != endpoint && other->links && other->failures == 0)
             return 0;
     }
-    return MIN((uint64_t)CLIENT_GREET_US << MIN(rounds, (unsigned)DOUBLINGS_MAX),
-               client->stall_us / 2);
+    return MIN((uint64_t)CLIENT_GREET_US << MIN(rounds, DOUBLINGS_MAX), client->stall_us / 2);
 }
 
 bool stalls_keep_link(const struct client *client, const struct link *link)

@@ -85,7 +85,7 @@ static void await_clock(struct client_turn *turn, struct pending *pending, struc
     timing_ask(turn, link);
     pending->clock_waits++;
     pending->link = link->id;
-    dispatch_pause(turn, pending, MIN(spare_us_of(turn, pending), (uint64_t)CLIENT_SILENCE_US));
+    dispatch_pause(turn, pending, MIN(spare_us_of(turn, pending), CLIENT_SILENCE_US));
 }
 
 bool timing_postpones(struct client_turn *turn, struct pending *pending, struct link *link)

@@ -178,7 +178,7 @@ static bool seal_next(struct client_socket *socket)
             tls_close(socket->tls, &socket->wire);
         return true;
     }
-    size = MIN(chunk->bytes.size - chunk->sealed, (size_t)CHUNK_SIZE);
+    size = MIN(chunk->bytes.size - chunk->sealed, CHUNK_SIZE);
     if (tls_seal(socket->tls, bytes_of(chunk->bytes.data + chunk->sealed, size), &socket->wire) !=
         0)
         return false;

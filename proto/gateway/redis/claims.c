@@ -133,8 +133,7 @@ static struct redis_joint *joint_new(struct redis_keys *keys, const struct redis
     joint->alone = run->alone;
     joint->has_claims = true;
     joint->formed_in = pass;
-    joint->lapses_us =
-        keys->gateway->now_us + MIN(gateway_timeout_us(keys->gateway) / 2, (uint64_t)CLAIM_US);
+    joint->lapses_us = keys->gateway->now_us + MIN(gateway_timeout_us(keys->gateway) / 2, CLAIM_US);
     TAILQ_INIT(&joint->runs);
     TAILQ_INSERT_TAIL(&keys->joints, joint, link);
     return joint;

@@ -188,7 +188,7 @@ static void set_range(struct redis_command *command)
     if (action.value.size == 0) /* an empty SETRANGE does not even create the key */
         action.change = CHANGE_NONE;
     else /* a short request can make a long value */
-        redis_hold_bytes(command, (size_t)MIN(action.number, (int64_t)SHOAL_VALUE_SIZE_MAX));
+        redis_hold_bytes(command, (size_t)MIN(action.number, SHOAL_VALUE_SIZE_MAX));
     add_step(command, &action);
 }
 

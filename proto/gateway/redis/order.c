@@ -296,7 +296,7 @@ void redis_run_note(const struct redis_run *run, bool had_conflict)
     if (had_conflict)
         session->credit = MIN(session->credit, run->cost * CREDIT_UNIT) / 2;
     else
-        session->credit = MIN(session->credit + session->credit / 4 + 1, (unsigned)CREDIT_MAX);
+        session->credit = MIN(session->credit + session->credit / 4 + 1, CREDIT_MAX);
 }
 
 void redis_order_close(struct redis_session *session)

@@ -91,7 +91,7 @@ static bool is_http(struct bytes line)
     while (end > 0 && isspace(line.data[end - 1]))
         end--;
     return (end >= 9 && text_is(bytes_of(line.data + end - 9, 6), " http/")) ||
-           text_is(bytes_of(line.data, MIN(end, (size_t)5)), "host:");
+           text_is(bytes_of(line.data, MIN(end, 5)), "host:");
 }
 
 static int malformed(struct resp_scanner *scanner, const char *problem)
@@ -102,7 +102,7 @@ static int malformed(struct resp_scanner *scanner, const char *problem)
 
 static int scan_line(struct resp_scanner *scanner, struct bytes input)
 {
-    while (scanner->size < MIN(input.size, (size_t)RESP_LINE_SIZE_MAX)) {
+    while (scanner->size < MIN(input.size, RESP_LINE_SIZE_MAX)) {
         const uint8_t byte = input.data[scanner->size++];
         struct reader line = {.rest = bytes_of(input.data, scanner->size)};
 
@@ -128,7 +128,7 @@ static int scan_line(struct resp_scanner *scanner, struct bytes input)
 static int read_head(struct bytes input, size_t *at, int64_t *ret_number)
 {
     const uint8_t *head = input.data + *at;
-    const size_t size = MIN(input.size - *at, (size_t)HEAD_SIZE_MAX);
+    const size_t size = MIN(input.size - *at, HEAD_SIZE_MAX);
     const uint8_t *end = memchr(head, '\n', size);
 
     if (!end)

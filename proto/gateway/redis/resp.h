@@ -49,7 +49,7 @@ void resp_error_list(struct buffer *answer, const char *format, va_list argument
     __attribute__((format(printf, 2, 0)));
 
 /* Expands to the two arguments of "%.*s" that show the first 128 bytes of a client's argument. */
-#define RESP_SHOWN(argument) (int)MIN((argument).size, (size_t)128), (const char *)(argument).data
+#define RESP_SHOWN(argument) (int)MIN((argument).size, 128), (const char *)(argument).data
 
 #define RESP_SYNTAX_ERROR "ERR syntax error"
 #define RESP_NO_INTEGER   "ERR value is not an integer or out of range"

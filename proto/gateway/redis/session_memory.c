@@ -92,7 +92,7 @@ void redis_postpone(struct redis_step *step, size_t size)
 
     redis_keys_drop(step);
     step->postponed = true;
-    root->wanted += MAX(size, (size_t)1);
+    root->wanted += MAX(size, 1);
     root->session->postponed++;
     gateway_touch(root->session->connection);
 }

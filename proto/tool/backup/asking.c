@@ -389,7 +389,7 @@ static bool take_reply(struct run *run, struct worker *worker, const struct shoa
                         reply->node);
     }
     cutting_check_layout(run, keys[LAYOUT].value.number);
-    worker->due_us = shoal_now_us() + MIN(keys[PAUSE].value.number, (uint64_t)PAUSE_MS_MAX) * 1000;
+    worker->due_us = shoal_now_us() + MIN(keys[PAUSE].value.number, PAUSE_MS_MAX) * 1000;
     worker->wants_large = keys[LARGE].value.number != 0;
     if (keys[DIFFERS].found)
         return take_comparison(run, worker, keys[DIFFERS].value.bytes, keys[PAUSE].value.number);

@@ -191,8 +191,7 @@ bool diff_begin(struct diff *diff, const struct part *earlier)
 struct diff_question diff_ask(struct diff *diff, unsigned span_max)
 {
     const bool compares = diff->sums.size > 0;
-    const size_t count_max =
-        MIN(range_count(&diff->ranges) - diff->answered, (size_t)CHANGES_RANGES_MAX);
+    const size_t count_max = MIN(range_count(&diff->ranges) - diff->answered, CHANGES_RANGES_MAX);
     struct diff_question question = {
         .ranges = bytes_of(diff->ranges.data + diff->answered * CHANGES_RANGE_SIZE,
                            count_max * CHANGES_RANGE_SIZE)};
@@ -254,7 +253,7 @@ static bool read_item(struct reader *reader, struct layer_item *ret_item)
         size += record.entry.size;
     }
     ret_item->size = (uint32_t)size;
-    ret_item->keys = (uint8_t)MIN(keys, (uint64_t)ITEM_KEYS_MAX);
+    ret_item->keys = (uint8_t)MIN(keys, ITEM_KEYS_MAX);
     return size <= ITEM_SIZE_MAX;
 }
 

@@ -52,8 +52,7 @@ static void draw_time_left(const struct progress *progress, uint64_t done, uint6
 static void draw(const struct progress *progress, uint64_t done, uint64_t count, uint64_t now_us)
 {
     const unsigned columns = terminal_columns();
-    const unsigned size =
-        columns > LINE_SIZE ? MIN(columns - LINE_SIZE, (unsigned)BAR_SIZE_MAX) : 0;
+    const unsigned size = columns > LINE_SIZE ? MIN(columns - LINE_SIZE, BAR_SIZE_MAX) : 0;
     const uint64_t filled =
         progress->total ? MIN(done * size / progress->total, (uint64_t)size) : 0;
 

@@ -20,7 +20,7 @@ bool retry_is_worth_waiting(const struct shoal_reply *reply)
 static bool repeats_page(struct patience *patience, const struct tool *tool,
                          const struct shoal_reply *reply)
 {
-    const uint64_t seconds = MIN(tool->arguments.retry_seconds, (uint64_t)INCOMPLETE_SECONDS);
+    const uint64_t seconds = MIN(tool->arguments.retry_seconds, INCOMPLETE_SECONDS);
     const bool reads = reply->method == SHOAL_LIST || reply->method == SHOAL_CHANGES;
     const struct shoal_bytes why =
         reads || reply->method == SHOAL_DROP ? shoal_page_incomplete(reply) : shoal_view(NULL, 0);

@@ -134,7 +134,7 @@ static uint64_t tag_of(const struct bench *bench, uint64_t key)
 {
     const uint64_t late_us = bench->arguments->rate ? shoal_now_us() - due_us(bench) : 0;
 
-    return MIN(late_us, (uint64_t)UINT32_MAX) << 32 | MIN(key, (uint64_t)UINT32_MAX);
+    return MIN(late_us, UINT32_MAX) << 32 | MIN(key, UINT32_MAX);
 }
 
 static int submit_register(struct bench *bench, const struct shoal_request *plain)

@@ -71,7 +71,7 @@ void tool_print_details(const struct tool *tool, const struct shoal_reply *reply
         print_count("unknown", reply->counts.unknown);
         print_count("durable", reply->counts.durable);
         if (unfit.size > 0)
-            (void)fprintf(stderr, ", unfit %.*s", (int)MIN(unfit.size, (size_t)SHOAL_CODE_SIZE),
+            (void)fprintf(stderr, ", unfit %.*s", (int)MIN(unfit.size, SHOAL_CODE_SIZE),
                           (const char *)unfit.data);
         if (shoal_timestamp_us(tool->shoal) != tool->arguments.after_us)
             (void)fprintf(stderr, ", timestamp_us %llu",

@@ -57,7 +57,7 @@ static json_int_t count_loops(const json_t *layout)
 
     JSON_EACH (member, json_object_get(layout, "members")) {
         if (!json_get_bool(member, "removed"))
-            loops += MAX(json_array_size(json_object_get(member, "ports")), (size_t)1);
+            loops += MAX(json_array_size(json_object_get(member, "ports")), 1);
     }
     return (json_int_t)loops;
 }

@@ -21,7 +21,7 @@ static uint64_t *slot_of(const struct key_set *set, uint64_t hash)
 static bool grow(struct key_set *set)
 {
     const struct key_set old = *set;
-    const size_t capacity = MAX(2 * old.capacity, (size_t)CAPACITY_MIN);
+    const size_t capacity = MAX(2 * old.capacity, CAPACITY_MIN);
 
     if (capacity * sizeof(uint64_t) > set->bytes_max || !mem_available(capacity * sizeof(uint64_t)))
         return false;

@@ -138,8 +138,7 @@ void tool_write_command(FILE *file, const struct arguments *arguments, const cha
 void tool_print_labelled(const char *label, const char *text)
 {
     enum { INDENT = 16, COLUMNS_MAX = 100 };
-    const size_t columns =
-        terminal_is(stdout) ? MIN(terminal_columns(), (unsigned)COLUMNS_MAX) : SIZE_MAX;
+    const size_t columns = terminal_is(stdout) ? MIN(terminal_columns(), COLUMNS_MAX) : SIZE_MAX;
     size_t column = INDENT;
 
     printf("  %-14s", label);

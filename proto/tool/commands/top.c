@@ -87,7 +87,7 @@ void tool_print_escaped(struct shoal_bytes bytes, const char *special)
             printf("%.*s", (int)size, (const char *)next);
         else
             printf("\\x%02x", *next);
-        at += MAX(size, (size_t)1);
+        at += MAX(size, 1);
     }
 }
 

@@ -199,7 +199,7 @@ static int change_in_parts(const struct tool *tool, struct shoal_change_request 
     for (size_t done = 0;; shoal_reply_fini(ret_reply)) {
         int r;
 
-        request.edit_count = MIN(count - done, (size_t)RPC_CHANGE_ITEMS_MAX);
+        request.edit_count = MIN(count - done, RPC_CHANGE_ITEMS_MAX);
         r = shoal_change_call(tool->shoal, &request, ret_reply);
         if (done > 0 && (r || ret_reply->failed))
             tool_complain("only the first %zu of %zu items are done", done, count);

@@ -218,9 +218,9 @@ static void take_read(struct prober *prober, struct survey_key *key,
     }
     key->stage = PROBE_PAUSES;
     if (key->reads == 1)
-        key->read_after_us = key->planned_us = MAX(pair->second_read_us, (uint64_t)PAUSE_US_MIN);
+        key->read_after_us = key->planned_us = MAX(pair->second_read_us, PAUSE_US_MIN);
     else
-        key->read_after_us = after_us + MAX(after_us / 5, (uint64_t)PAUSE_US_MIN);
+        key->read_after_us = after_us + MAX(after_us / 5, PAUSE_US_MIN);
 }
 
 /* Other probes would fail in the same way. */
@@ -304,7 +304,7 @@ static uint64_t send_due_reads(struct prober *prober, bool stops, uint64_t now_u
 static uint64_t keep_rate(struct prober *prober, uint64_t now_us)
 {
     if (prober->next_ns / 1000 <= now_us) {
-        prober->next_ns = MAX(prober->next_ns, (now_us - MIN(now_us, (uint64_t)BURST_US)) * 1000);
+        prober->next_ns = MAX(prober->next_ns, (now_us - MIN(now_us, BURST_US)) * 1000);
         if (!begin_probe(prober))
             prober->next_ns += prober->step_ns;
     }

@@ -207,7 +207,7 @@ static void use_named_nodes(struct survey *survey)
     struct survey_routes routes = {0};
 
     survey->named_nodes = true;
-    for (unsigned i = 0; i < MIN(arguments->node_count, (unsigned)SURVEY_ROUTES_MAX); i++)
+    for (unsigned i = 0; i < MIN(arguments->node_count, SURVEY_ROUTES_MAX); i++)
         routes.at[routes.count++] = add_node(survey, arguments->nodes[i], arguments->nodes[i]);
     for (unsigned i = 0; i < SURVEY_KEYS; i++)
         survey->keys[i].routes[0] = routes;

@@ -73,7 +73,7 @@ static void take(struct demo *demo, const struct shoal_reply *reply)
 
 bool demo_claim_some(struct demo *demo, uint64_t elapsed_us)
 {
-    const uint64_t due = MIN(elapsed_us * WRITES_PER_SECOND / 1000000, (uint64_t)DEMO_CLAIMS);
+    const uint64_t due = MIN(elapsed_us * WRITES_PER_SECOND / 1000000, DEMO_CLAIMS);
     const uint64_t now_us = shoal_now_us();
     struct shoal_reply reply;
 
@@ -135,7 +135,7 @@ bool demo_verify_claims(struct demo *demo)
             return false;
         }
     }
-    for (unsigned i = 0; i < MIN(names, (unsigned)COUNTERS); i++) {
+    for (unsigned i = 0; i < MIN(names, COUNTERS); i++) {
         (void)snprintf(text, sizeof(text), "%u", sums[i]);
         if (!expect_value(demo, 3 * i + 2, shoal_text(text)))
             return false;

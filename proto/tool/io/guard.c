@@ -177,7 +177,7 @@ static void keep_watch(struct watch *watch)
         }
         watched[0] = (struct pollfd){watch->tool_fd, POLLIN, 0};
         watched[1] = (struct pollfd){watch->child_fd, POLLIN, 0};
-        (void)poll(watched, 2, (int)MIN((due_us - now_us) / 1000 + 1, (uint64_t)LOOK_MS));
+        (void)poll(watched, 2, (int)MIN((due_us - now_us) / 1000 + 1, LOOK_MS));
     }
 }
 

@@ -253,7 +253,7 @@ static bool has_unread_output(void)
  * closes it, so the last call checks that the reader is still there. */
 bool terminal_drain(void)
 {
-    for (int ms = 1; has_unread_output(); ms = MIN(2 * ms, (int)DRAIN_PAUSE_MS_MAX))
+    for (int ms = 1; has_unread_output(); ms = MIN(2 * ms, DRAIN_PAUSE_MS_MAX))
         if (!terminal_wait_with_reader(-1, ms))
             return false;
     return terminal_wait_with_reader(-1, 0);

@@ -323,7 +323,7 @@ static enum document_result append_number(struct documents *documents, struct co
  * may have an unquoted delimiter, so nobody can tell which cell belongs to which column. */
 static bool fits_header(const struct documents *documents, const struct cells *cells)
 {
-    return cells->count >= MIN(documents->named, (size_t)2) && cells->used <= documents->count &&
+    return cells->count >= MIN(documents->named, 2) && cells->used <= documents->count &&
            cells->count <= MAX(documents->count, documents->agreed);
 }
 
@@ -415,7 +415,7 @@ enum document_result documents_convert(struct documents *documents, const struct
 void documents_print_names(const struct documents *documents)
 {
     (void)fputs("the header names the columns", stderr);
-    for (size_t i = 0; i < MIN(documents->named, (size_t)ADVISED_MAX); i++) {
+    for (size_t i = 0; i < MIN(documents->named, ADVISED_MAX); i++) {
         const char *name = documents->columns[i].name;
 
         (void)fprintf(stderr, " '%s'", name ? excerpt_of_name(name).text : "");

@@ -190,7 +190,7 @@ static void adapt_limit(struct follower *follower, uint64_t keys, uint64_t took_
     if (took_us > PRINT_US && keys > 0)
         follower->limit = (uint32_t)MAX(keys * PRINT_US / took_us, UINT64_C(1));
     else if (took_us < PRINT_US / 2 && keys > 0)
-        follower->limit = MIN(2 * follower->limit, (uint32_t)PAGE_KEYS_MAX);
+        follower->limit = MIN(2 * follower->limit, PAGE_KEYS_MAX);
 }
 
 static void explain_reset(const struct shoal_reply *reply)

@@ -101,7 +101,7 @@ static void fetch(struct get_many *job)
         job->stopped = true;
     }
     /* A round at most doubles, because the next values may be much larger than these. */
-    job->wanted = MIN(2 * job->count, (unsigned)KEYS_MAX);
+    job->wanted = MIN(2 * job->count, KEYS_MAX);
     job->wanted =
         (unsigned)MIN((uint64_t)job->count * REPLIES_BYTES / bytes + 1, (uint64_t)job->wanted);
     job->count = 0;

@@ -96,7 +96,7 @@ static void compare(struct search *search, const struct path *path)
         search->distance = MIN(search->distance, 1U);
     if (!word_is_closer(search->letters, letters, &search->distance) &&
         strcmp(search->letters, last_name) == 0)
-        search->distance = MIN(search->distance, (unsigned)NESTED_DISTANCE);
+        search->distance = MIN(search->distance, NESTED_DISTANCE);
     if (search->distance < before) {
         search->result = FIELD_FOUND_SIMILAR;
         search->closest = *path;

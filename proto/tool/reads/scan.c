@@ -57,7 +57,7 @@ static int call(const struct scan *scan, struct shoal_reply *ret_reply)
         .after = shoal_text(arguments->after),
         .before = arguments->before ? shoal_text(arguments->before) : shoal_view(NULL, 0),
         .cursor = shoal_view(scan->cursor.data, scan->cursor.size),
-        .limit = (uint32_t)MIN(scan->left, (uint64_t)SHOAL_SCAN_LIMIT_MAX),
+        .limit = (uint32_t)MIN(scan->left, SHOAL_SCAN_LIMIT_MAX),
         .reverse = arguments->reverse,
         .options = arguments->options};
     const struct shoal_query_request query = {.size = sizeof(query),

@@ -144,7 +144,7 @@ void transfers_committed(unsigned client, bool conditions_held)
         histogram_add(bank.latencies, next_us - writer->begun_us);
     } else {
         const uint64_t longest_us =
-            MIN(PAUSE_ROUNDS * (next_us - writer->round_begun_us), (uint64_t)PAUSE_MAX_US);
+            MIN(PAUSE_ROUNDS * (next_us - writer->round_begun_us), PAUSE_MAX_US);
 
         bank.conflicts++;
         next_us += bank.pauses ? prng_below(&bank.prng, longest_us + 1) : 0;
@@ -189,7 +189,7 @@ uint64_t transfers_run(const struct driver *driver, bool only_commits, unsigned 
 {
     bank.size = strtoull(arguments, &arguments, 10);
     prepare(driver, strtoull(arguments, &arguments, 10), false);
-    if (bank.size < 2 || bank.size > MIN(bank.accounts, (uint64_t)DEPTH_MAX))
+    if (bank.size < 2 || bank.size > MIN(bank.accounts, DEPTH_MAX))
         errx(EXIT_FAILURE, "a transfer needs 2 to %d of the accounts", DEPTH_MAX);
     bank.end_us = shoal_now_us() + 1000 * strtoull(arguments, &arguments, 10);
     bank.pauses = strtoull(arguments, NULL, 10) != 0;

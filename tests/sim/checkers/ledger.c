@@ -126,8 +126,7 @@ static unsigned add_value(struct ledger *ledger, unsigned op, size_t size)
             mem_resize(ledger->values, ledger->value_capacity, sizeof(*ledger->values));
     }
     assert(size <= LEDGER_VALUE_SIZE_MAX);
-    ledger->values[number] =
-        (struct value){.op = op, .size = MAX(size, (size_t)LEDGER_VALUE_SIZE_MIN)};
+    ledger->values[number] = (struct value){.op = op, .size = MAX(size, LEDGER_VALUE_SIZE_MIN)};
     if (ledger->has_documents) {
         ledger->values[number].document =
             ledger->next_document
@@ -556,7 +555,7 @@ void ledger_print(const struct ledger *ledger, unsigned key)
     for (unsigned i = 0; i < ledger->op_count; i++)
         count += ledger->ops[i].key == key;
     printf("history of %s (the last %u of %u operations):\n", ledger_key_name(key),
-           MIN(count, (unsigned)LINES_MAX), count);
+           MIN(count, LINES_MAX), count);
     for (unsigned i = 0; i < ledger->op_count; i++) {
         if (ledger->ops[i].key == key && count-- <= LINES_MAX)
             print_op(ledger, &ledger->ops[i]);

@@ -99,7 +99,7 @@ static bool lacks_owners_or_room(struct bytes answer)
 
 void watched_take_get(struct listing *listing, const struct call_for *call, struct bytes answer)
 {
-    for (unsigned back = 1; back <= MIN(seen.get_count, (unsigned)GETS_KEPT); back++) {
+    for (unsigned back = 1; back <= MIN(seen.get_count, GETS_KEPT); back++) {
         const struct asked_get *get = &seen.gets[(seen.get_count - back) % GETS_KEPT];
 
         if (get->page != call->owner || get->target != call->target)

@@ -69,7 +69,7 @@ static void check_key(struct checker *checker, struct op read, unsigned key, str
         return;
     for (unsigned i = 0; i < seen->count && read.begin_us > ledger->key[key].purged_us; i++)
         checker_not_purged(checker, key, seen->values[i], NULL);
-    for (unsigned i = ledger->op_count - MIN(ledger->op_count, (unsigned)OPS_CHECKED);
+    for (unsigned i = ledger->op_count - MIN(ledger->op_count, OPS_CHECKED);
          i < ledger->op_count && !checker->failed; i++) {
         const struct op *write = &ledger->ops[i];
 
@@ -191,8 +191,8 @@ void checker_confirm_drop(struct checker *checker, struct op read, struct op *re
     read.key = removal->key;
     if (!checker_discount_outsiders(checker, &read))
         return;
-    for (unsigned i = ledger->op_count - MIN(ledger->op_count, (unsigned)OPS_CHECKED);
-         i < ledger->op_count; i++) {
+    for (unsigned i = ledger->op_count - MIN(ledger->op_count, OPS_CHECKED); i < ledger->op_count;
+         i++) {
         const struct op *put = &ledger->ops[i];
         const struct value *value = &ledger->values[put->value];
 

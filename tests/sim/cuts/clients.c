@@ -58,7 +58,7 @@ static void hang_up(struct sim_cluster *cluster, struct cut_client *client)
 
 static uint32_t timeout_ms(const struct sim_cluster *cluster)
 {
-    return MAX((uint32_t)TIMEOUT_MS, cluster->workload.regions.timeout_ms_min);
+    return MAX(TIMEOUT_MS, cluster->workload.regions.timeout_ms_min);
 }
 
 static void send_request(struct sim_cluster *cluster, struct cut_client *client,

@@ -172,7 +172,7 @@ static void choose_keys(struct sim_cluster *cluster, struct sim_follower *follow
     const struct store_key one = cluster_store_key(cluster, sample);
 
     follower->bucket = one.bucket;
-    follower->prefix = bytes_of(one.key.data, draw(cluster, 2) * MIN(one.key.size, (size_t)2));
+    follower->prefix = bytes_of(one.key.data, draw(cluster, 2) * MIN(one.key.size, 2));
     for (unsigned key = 0; key < ALL_KEYS; key++) {
         const struct store_key at = cluster_store_key(cluster, key);
 

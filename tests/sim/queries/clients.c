@@ -106,7 +106,7 @@ struct walk walk_of(const struct sim_cluster *cluster, unsigned bucket, struct i
     walk.options.r = RPC_QUORUM_MAJORITY;
     walk.options.limit = WALK_ENTRIES_MAX / 2;
     walk.options.return_body = true;
-    walk.options.timeout_ms = MAX((uint32_t)TIMEOUT_MS, cluster->workload.regions.timeout_ms_min);
+    walk.options.timeout_ms = MAX(TIMEOUT_MS, cluster->workload.regions.timeout_ms_min);
     return walk;
 }
 
@@ -383,11 +383,11 @@ void queries_init(struct sim_cluster *cluster)
         return;
     cluster->workload.style.keys = LEDGER_KEYS;
     cluster->workload.style.pause_us_max =
-        MIN(cluster->workload.style.pause_us_max, (uint32_t)WRITERS_PAUSE_US_MAX);
+        MIN(cluster->workload.style.pause_us_max, WRITERS_PAUSE_US_MAX);
     cluster->registers.style.beat_us = 4 * cluster->workload.style.pause_us_max;
     cluster->registers.style.keys = REGISTER_KEYS;
     cluster->registers.style.late_per_million =
-        MAX(cluster->registers.style.late_per_million, (uint32_t)LATE_PER_MILLION_MIN);
+        MAX(cluster->registers.style.late_per_million, LATE_PER_MILLION_MIN);
 }
 
 void queries_fini(struct queries *queries)

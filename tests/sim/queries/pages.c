@@ -188,8 +188,8 @@ static void check_value(struct sim_cluster *cluster, const struct walk *walk, co
         walk_broken(cluster, walk, (int)read->key, "value %u has expired", value);
     if (read->owners > 0 && read->begin_us > ledger->key[read->key].purged_us)
         checker_not_purged(checker, read->key, value, NULL);
-    for (unsigned i = ledger->op_count - MIN(ledger->op_count, (unsigned)OPS_CHECKED);
-         i < ledger->op_count; i++) {
+    for (unsigned i = ledger->op_count - MIN(ledger->op_count, OPS_CHECKED); i < ledger->op_count;
+         i++) {
         const struct op *write = &ledger->ops[i];
 
         if (write->key == read->key &&
@@ -209,7 +209,7 @@ static void take_values(struct sim_cluster *cluster, struct walk *walk, struct w
 
     read.key = entry->key;
     read.shown = shown;
-    for (; read.shown_count < MIN(values->size, (uint32_t)SEEN_VALUES_MAX); read.shown_count++) {
+    for (; read.shown_count < MIN(values->size, SEEN_VALUES_MAX); read.shown_count++) {
         struct bytes bytes;
         const unsigned value =
             unpack_bytes(unpack_find(&values->ptr[read.shown_count], "value"), &bytes)

@@ -135,8 +135,8 @@ static void check_key(struct sim_cluster *cluster, const struct walk *walk, unsi
     const struct ledger *ledger = &checker->ledger;
     const struct op *latest = NULL;
 
-    for (unsigned i = ledger->op_count - MIN(ledger->op_count, (unsigned)OPS_CHECKED);
-         i < ledger->op_count; i++) {
+    for (unsigned i = ledger->op_count - MIN(ledger->op_count, OPS_CHECKED); i < ledger->op_count;
+         i++) {
         const struct op *put = &ledger->ops[i];
         const unsigned document = ledger->values[put->value].document;
 

@@ -45,7 +45,7 @@ static void draw_size(struct sim_cluster *cluster, struct driver_config *config)
     regions->founded = sizes[size].founded;
     config->n_max = cluster->options.n_max ? MIN(cluster->options.n_max, 3U) : sizes[size].copies;
     config->nodes = regions->founded * config->n_max + sizes[size].spare;
-    config->nodes_max = MIN(config->nodes + 5, (unsigned)DRIVER_NODES);
+    config->nodes_max = MIN(config->nodes + 5, DRIVER_NODES);
     config->wan_rate = one_of(&regions->prng, 0, 10 << 20, 60000);
     if (config->nodes <= 4 || cluster->options.loops || prng_chance(&regions->prng, 300000))
         return;
@@ -156,7 +156,7 @@ void regions_draw_clients(struct sim_cluster *cluster, struct workload_style *st
 
     if (regions->founded == 0)
         return;
-    style->value_size_max = MIN(style->value_size_max, (size_t)1500);
+    style->value_size_max = MIN(style->value_size_max, 1500);
     if (cluster->options.scripted)
         return;
     if (cluster->options.overload) { /* the other clients add little to the load */
@@ -165,7 +165,7 @@ void regions_draw_clients(struct sim_cluster *cluster, struct workload_style *st
         style->value_size_max = 64;
         return;
     }
-    style->pause_us_max = MAX(style->pause_us_max, (uint32_t)PAUSE_US_MIN);
+    style->pause_us_max = MAX(style->pause_us_max, PAUSE_US_MIN);
     regions->weather = weathers[prng_below(&regions->prng, ARRAY_SIZE(weathers))];
     if (cluster->options.faults != 0 || cluster->options.sick_disks)
         regions->weather =
@@ -249,7 +249,7 @@ bool regions_were_cut(const struct sim_cluster *cluster, unsigned a, unsigned b,
     const uint64_t until_us =
         MAX(cluster->regions.cut_until_us[a][b], cluster->regions.cut_until_us[b][a]);
 
-    return a != b && until_us > since_us - MIN(since_us, (uint64_t)RECONNECT_US);
+    return a != b && until_us > since_us - MIN(since_us, RECONNECT_US);
 }
 
 void regions_mend(struct sim_cluster *cluster)
@@ -334,7 +334,7 @@ void regions_stop(struct sim_cluster *cluster)
 
         if (*until_us != cluster->faults.wakes_us)
             *until_us = MIN(*until_us, cluster->heap.now_us);
-        line->bytes_per_s = MAX(line->bytes_per_s, (uint64_t)LINE_RATE_MIN);
+        line->bytes_per_s = MAX(line->bytes_per_s, LINE_RATE_MIN);
     }
     set_lines(cluster);
 }

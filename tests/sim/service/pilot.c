@@ -46,7 +46,7 @@ struct needs {
  * own traffic would decide its speed. */
 static void measure(struct run *run, struct plan plan, struct needs *needs)
 {
-    const unsigned count = MIN((unsigned)PILOT_CALLS, PILOT_KEYS / plan.kinds[0].count);
+    const unsigned count = MIN(PILOT_CALLS, PILOT_KEYS / plan.kinds[0].count);
     const struct meters first = read_meters(&run->bed);
     struct meters idle, busy;
 

@@ -22,7 +22,7 @@ void transactions_init(struct sim_cluster *cluster)
         return;
     }
     /* Transactions must overlap often. */
-    registers->style.beat_us = MIN(registers->style.beat_us, (uint32_t)BEAT_US_MAX);
+    registers->style.beat_us = MIN(registers->style.beat_us, BEAT_US_MAX);
     registers->style.get_per_million /= 2;
     registers->style.keys -= prng_chance(&registers->prng, 250000);
     cluster->transactions.per_million = shares[prng_below(&registers->prng, ARRAY_SIZE(shares))];

@@ -250,7 +250,7 @@ void types_broken(struct sim_cluster *cluster, unsigned key, const char *format,
     va_end(arguments);
     checker_broken(&cluster->checker, 19, -1, "%s/%s: %s", types_bucket,
                    (const char *)types_key_name(key).data, text);
-    for (unsigned i = MAX(held->op_count, (unsigned)LINES_MAX) - LINES_MAX; i < held->op_count; i++)
+    for (unsigned i = MAX(held->op_count, LINES_MAX) - LINES_MAX; i < held->op_count; i++)
         print_op(cluster, held, &held->ops[i]);
     (void)fflush(stdout);
 }

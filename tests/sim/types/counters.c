@@ -95,7 +95,7 @@ static const struct part *read_share(struct reading *reading, const struct share
     const struct part *known = NULL;
     struct part part = {0};
 
-    for (uint64_t count = MIN(share->count, (uint64_t)TYPES_ADDS); count > 0 && !known; count--)
+    for (uint64_t count = MIN(share->count, TYPES_ADDS); count > 0 && !known; count--)
         known = map_get(&reading->held->parts,
                         name_part(reading, 0, share->epoch, share->actor, count));
     if (known && known->count == share->count && known->total == share->total)

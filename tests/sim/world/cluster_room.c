@@ -19,7 +19,7 @@ static uint64_t draw_free_bytes(struct sim_cluster *cluster)
 {
     const uint64_t left = faults_draw_space_limit(&cluster->faults);
 
-    return cluster->workload.style.ttl_per_million > 0 ? MAX(left, (uint64_t)REWRITE_BYTES) : left;
+    return cluster->workload.style.ttl_per_million > 0 ? MAX(left, REWRITE_BYTES) : left;
 }
 
 static bool owns(const struct layout *layout, uint64_t id, unsigned partition)

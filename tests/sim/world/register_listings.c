@@ -100,7 +100,7 @@ struct rpc_request register_listings_request(const struct sim_cluster *cluster,
                    RPC_OPTION_LIMIT | RPC_OPTION_TIMEOUT_MS;
     options->registers = options->return_body = true;
     options->limit = RPC_PAGE_KEYS_MAX;
-    options->timeout_ms = MAX((uint32_t)TIMEOUT_MS, cluster->workload.regions.timeout_ms_min);
+    options->timeout_ms = MAX(TIMEOUT_MS, cluster->workload.regions.timeout_ms_min);
     return request;
 }
 

@@ -118,7 +118,7 @@ static void test_the_epoch_travels_beside_any_number_of_ids(void **state)
         assert_int_equal(context_token_decode(&fixture->keys, fixture->bucket, fixture->key,
                                               buffer_bytes(&fixture->token), &back),
                          0);
-        assert_int_equal(back.epoch, MAX(count, (unsigned)CONTEXT_EPOCH_MIN));
+        assert_int_equal(back.epoch, MAX(count, CONTEXT_EPOCH_MIN));
         assert_int_equal(back.marked_count, MIN(count, OBJECT_DEAD_IDS_MAX - 1U));
         context_mark(&fixture->context, &id, ATTEMPT_RETRY);
     }

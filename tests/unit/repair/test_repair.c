@@ -125,8 +125,7 @@ static void garble(struct fixture *f, struct buffer *message)
 {
     if (!f->noise || message->size == 0 || prng_below(f->noise, 4) > 0)
         return;
-    message->data[prng_below(f->noise, MIN(message->size, (size_t)24))] =
-        (uint8_t)prng_next(f->noise);
+    message->data[prng_below(f->noise, MIN(message->size, 24))] = (uint8_t)prng_next(f->noise);
     message->size -= prng_below(f->noise, 2);
 }
 

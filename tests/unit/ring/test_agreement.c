@@ -358,7 +358,7 @@ static void disturb(struct world *w, unsigned node)
  * splits at the worst moment: when a node has just entered an epoch. */
 static void run_schedule(struct world *w, unsigned seed, bool forces)
 {
-    world_init(w, 2 + seed % 4, MIN(5 + seed % 4, (unsigned)NODES));
+    world_init(w, 2 + seed % 4, MIN(5 + seed % 4, NODES));
     w->prng.state = w->seed = seed;
     w->forces = forces;
     for (unsigned steps = 30 * w->count * w->count; steps > 0; steps--) {

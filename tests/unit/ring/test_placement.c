@@ -215,7 +215,7 @@ static void test_places_any_members_within_their_limits(void **)
         fixture_fill(&f);
         placement_init(&p, &f.input);
         assert_int_equal(p.owner_count, MIN(f.input.n_max, f.input.node_count));
-        assert_int_equal(p.order_count, MIN((unsigned)PREFLIST_MAX, f.input.node_count));
+        assert_int_equal(p.order_count, MIN(PREFLIST_MAX, f.input.node_count));
         assert_int_equal(p.zone_limit, f.zone_limit);
         for (unsigned q = 0; q < f.input.partitions; q++)
             check_row(&f, &p, q);

@@ -42,7 +42,7 @@ struct shoal_regions shoal_regions_of(const struct shoal_reply *reply)
     map = unpack_find(&unpacked.root, "regions");
     if (!map || map->type != MSGPACK_OBJECT_MAP)
         return found;
-    found.count = MIN(map->via.map.size, (unsigned)SHOAL_REGIONS_MAX);
+    found.count = MIN(map->via.map.size, SHOAL_REGIONS_MAX);
     for (unsigned i = 0; i < found.count; i++) {
         const msgpack_object *counts = &map->via.map.ptr[i].val;
 

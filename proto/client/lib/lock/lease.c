@@ -5,9 +5,9 @@ enum { PAUSE_US_FIRST = 2000, DOUBLINGS_MAX = 7, WAIT_US_MAX = 30000 * 1000 };
 
 uint64_t lease_pause_us(struct prng *prng, unsigned earlier)
 {
-    const uint64_t bound_us = (uint64_t)PAUSE_US_FIRST << MIN(earlier, (unsigned)DOUBLINGS_MAX);
+    const uint64_t bound_us = (uint64_t)PAUSE_US_FIRST << MIN(earlier, DOUBLINGS_MAX);
 
-    return 1 + prng_below(prng, MIN(bound_us, (uint64_t)LEASE_PAUSE_US_MAX));
+    return 1 + prng_below(prng, MIN(bound_us, LEASE_PAUSE_US_MAX));
 }
 
 void lease_init(struct lease *lease, uint64_t ttl_ms, int64_t wait_ms, uint64_t seed,
@@ -79,8 +79,7 @@ bool lease_ask(struct lease *lease, uint64_t now_us, struct shoal_register_reque
     if (now_us >= lease->wait_until_us)
         lease->rival = 0; /* the wait is over, so try one last put */
     if (lease->rival)
-        lease->wait_ms =
-            (uint32_t)((MIN(lease->wait_until_us - now_us, (uint64_t)WAIT_US_MAX) + 999) / 1000);
+        lease->wait_ms = (uint32_t)((MIN(lease->wait_until_us - now_us, WAIT_US_MAX) + 999) / 1000);
     request->method = lease->asked = next_method(lease);
     lease->asked_us = now_us;
     if (request->method == SHOAL_REGISTER_GET)

@@ -51,8 +51,8 @@ static int check_edits(const struct shoal_change_request *request)
 
         if (!edit_valid(request->type, edit))
             return SHOAL_E_ARGUMENT;
-        size += MIN(edit->name.size, (size_t)SHOAL_VALUE_SIZE_MAX) +
-                MIN(edit->value.size, (size_t)SHOAL_VALUE_SIZE_MAX) + EDIT_OVERHEAD;
+        size += MIN(edit->name.size, SHOAL_VALUE_SIZE_MAX) +
+                MIN(edit->value.size, SHOAL_VALUE_SIZE_MAX) + EDIT_OVERHEAD;
         if (size > SHOAL_VALUE_SIZE_MAX)
             return SHOAL_E_SIZE;
     }

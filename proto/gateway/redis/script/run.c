@@ -280,7 +280,7 @@ bool script_apply(struct redis_step *step, struct redis_state *state, uint64_t *
 
     run.draft.room = (struct buffer){0};
     run.draft.changed = false;
-    *spent_us += run_within(&run, SCRIPT_TIME_US - MIN(*spent_us, (uint64_t)SCRIPT_TIME_US));
+    *spent_us += run_within(&run, SCRIPT_TIME_US - MIN(*spent_us, SCRIPT_TIME_US));
     buffer_fini(&step->answer);
     step->answer = run.answer;
     redis_refusals_note_step(step, run.cause,

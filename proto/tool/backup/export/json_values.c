@@ -114,7 +114,7 @@ static bool skip_to_value(struct json_values *values, struct lines *lines)
             values->in_array = !values->in_array;
         else if (unmarked.size == text.size && !is_one_of(text.data[0], ", \t\r\n"))
             return true;
-        lines_skip(lines, MAX(text.size - unmarked.size, (size_t)1));
+        lines_skip(lines, MAX(text.size - unmarked.size, 1));
     }
 }
 
@@ -208,7 +208,7 @@ json_t *json_values_parse(struct bytes text, json_error_t *ret_error)
 
     if (json)
         return json;
-    for (size_t at = 0, size; at < text.size; at += MAX(size, (size_t)1)) {
+    for (size_t at = 0, size; at < text.size; at += MAX(size, 1)) {
         for (size = 0; !nesting.quoted && at + size < text.size; size++) {
             if (!isalnum(text.data[at + size]) && !is_one_of(text.data[at + size], "+-."))
                 break;

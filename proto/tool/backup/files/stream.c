@@ -360,7 +360,7 @@ static bool begins_frame(struct stream *stream, struct bytes bytes)
 
 bool stream_resume(struct stream *stream)
 {
-    const uint64_t from = MAX(MAX(stream->frame_at, stream->resumed_at + 1), (uint64_t)HEADER_SIZE);
+    const uint64_t from = MAX(MAX(stream->frame_at, stream->resumed_at + 1), HEADER_SIZE);
     CLEANUP(buffer_fini) struct buffer window = {0};
 
     assert(stream->outcome != 0);

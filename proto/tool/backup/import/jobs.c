@@ -119,7 +119,7 @@ void import_print_name(FILE *file, struct shoal_bytes name)
     const uint8_t *data = name.data;
 
     (void)fputc('"', file);
-    for (size_t at = 0, size; at < name.size; at += MAX(size, (size_t)1)) {
+    for (size_t at = 0, size; at < name.size; at += MAX(size, 1)) {
         size = data[at] == '"' || data[at] == '\\' ? 0
                                                    : text_character_size(data + at, name.size - at);
         if (size > 0)

@@ -60,7 +60,7 @@ void positions_rewind(struct positions *set)
 static bool read_on(struct positions *set, size_t index)
 {
     struct run *run = &set->cursors[index];
-    const size_t count = MIN(set->run_size - run->read, (size_t)READ_AT_ONCE);
+    const size_t count = MIN(set->run_size - run->read, READ_AT_ONCE);
     const size_t offset = (index * set->run_size + run->read) * sizeof(uint64_t);
 
     if (count == 0)

@@ -88,7 +88,7 @@ static bool take_answer(struct run *run, enum cut_step step, const struct shoal_
     cut->state = answer.state;
     cut->more = answer.more;
     cut->has_backlog = answer.more && answer.formers.size >= BACKLOG_BYTES;
-    cut->rest_ms = MIN(answer.rest_ms, (uint64_t)REST_MS_MAX);
+    cut->rest_ms = MIN(answer.rest_ms, REST_MS_MAX);
     cut->used |= answer.used;
     cut->has_regions |= answer.regions > 1;
     cut->nodes_tell_of_some |= answer.registers;
@@ -209,7 +209,7 @@ void cutting_end(struct run *run)
 
 static uint64_t patience_us(const struct run *run)
 {
-    return MAX(run->tool->arguments.retry_seconds, (uint64_t)PATIENT_SECONDS_MIN) * SECOND_US;
+    return MAX(run->tool->arguments.retry_seconds, PATIENT_SECONDS_MIN) * SECOND_US;
 }
 
 static const char *cause_of_failure(const struct cutting *cut)

@@ -33,7 +33,7 @@ static void tick(struct link *link)
 
     for (unsigned i = 0; i < link->count; i++)
         bytes += under_way(link, i);
-    took_ms = MAX(bytes * 1000 / link->bytes_per_s, (uint64_t)ROUND_TRIP_MS);
+    took_ms = MAX(bytes * 1000 / link->bytes_per_s, ROUND_TRIP_MS);
     link->now_ms += TICK_MS;
     for (unsigned i = 0; i < link->count; i++) {
         link->flows[i].delivered = under_way(link, i) * TICK_MS / took_ms;

@@ -278,8 +278,8 @@ static void test_files_grow_with_the_log(void **state)
     assert_int_equal(settled_spare_bytes(fixture), SPARES_READY * STEP);
     for (uint64_t end = MIB; end <= LARGE_SEGMENT; end += MIB) {
         append(fixture, 1, end - MIB, MIB);
-        assert_in_range(size_of(fixture, 1), MIN(end + STEP / 2, (uint64_t)LARGE_SEGMENT),
-                        MIN(end + STEP, (uint64_t)LARGE_SEGMENT));
+        assert_in_range(size_of(fixture, 1), MIN(end + STEP / 2, LARGE_SEGMENT),
+                        MIN(end + STEP, LARGE_SEGMENT));
     }
     restart_with_log(fixture, 4);
     assert_int_equal(settled_spare_bytes(fixture), SPARES_READY * 2 * STEP);
