@@ -34,7 +34,7 @@ enum {
 };
 
 /* This is large enough for a caller to use the time in milliseconds as its incarnation. */
-#define GOSSIP_INCARNATION_MAX (UINT64_C(1) << 43)
+constexpr uint64_t GOSSIP_INCARNATION_MAX = UINT64_C(1) << 43;
 
 /* Of two records with the same incarnation, the later state in this list wins. REMOVED is final:
  * the others ignore what that node says afterwards, and it falls silent when it learns of it. */

@@ -4,12 +4,10 @@
 #include "node/machine.h"
 #include "node/status/status.h"
 
-enum {
-    THREAT_MS = 250,
-    LARGE_BYTES_MIN = 64 * 1024,
-    /* The most index memory to assume for a key. An index that takes more is about to shrink. */
-    KEY_BYTES_MAX = 60,
-};
+constexpr int THREAT_MS = 250;
+constexpr int LARGE_BYTES_MIN = 64 * 1024;
+/* The most index memory to assume for a key. An index that takes more is about to shrink. */
+constexpr int KEY_BYTES_MAX = 60;
 
 /* Counts the owned partitions, and during a move the bytes in all others (`moved_bytes`). Returns
  * the number of keys in those others. */

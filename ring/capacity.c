@@ -82,7 +82,7 @@ static bool is_within_overdraft(const struct capacity_memory *memory)
 
 bool capacity_memory_may_overdraw(const struct capacity_memory *memory)
 {
-    enum { DEAD_PART = 16 }; /* tombstones must exceed 1/16, as in store_purge_frees_memory */
+    constexpr int DEAD_PART = 16; /* tombstones must exceed 1/16, as in store_purge_frees_memory */
     const double dead = (double)memory->dead_bytes / (double)MAX(memory->own_bytes, UINT64_C(1));
 
     return is_within_overdraft(memory) && dead * DEAD_PART > 1 &&

@@ -8,7 +8,7 @@
 #include "proto/base/bytes.h"
 
 /* For a disk of unknown size. It is small enough to be summed over all loops. */
-#define CAPACITY_UNLIMITED (UINT64_C(1) << 56)
+constexpr uint64_t CAPACITY_UNLIMITED = UINT64_C(1) << 56;
 
 /* While a move waits for tombstones to be copied, the index may exceed its limit by a quarter. */
 enum { CAPACITY_OVERDRAFT_PART = 4 };

@@ -35,7 +35,7 @@ void hint_direct_to_owners(const struct background *background, struct store_rec
     struct preflist list;
     const bool rescues = background->rescue.stage != RESCUE_DONE;
 
-    static_assert((int)LAYOUT_OWNERS_MAX <= (int)STORE_TARGETS_MAX, "a hint can name all owners");
+    static_assert(LAYOUT_OWNERS_MAX <= STORE_TARGETS_MAX, "a hint can name all owners");
     cluster_home_owners(background->cluster, background->cluster->epoch, hint->key.partition,
                         &list);
     hint->target_count = 0;

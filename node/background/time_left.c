@@ -3,7 +3,7 @@
  * How far a loop is with the data that it must fetch or hand over, and how long the rest takes. */
 #include "node/background/private.h"
 
-enum { RATE_MS = 10000 }; /* the rate is an average over about this time */
+constexpr int RATE_MS = 10000; /* the rate is an average over about this time */
 
 /* Returns the bytes that have arrived in the partitions that this loop gets in a copying epoch. */
 static uint64_t copied_bytes(const struct background *background, const struct merkle_source *tree)

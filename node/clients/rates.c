@@ -11,7 +11,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define SECOND_NS UINT64_C(1000000000)
+constexpr uint64_t SECOND_NS = 1000000000;
 
 /* A client needs hello, ping and layout to keep its connections, also while it is past its rates.
  */

@@ -15,7 +15,7 @@
 
 #include <inttypes.h>
 
-#define CLUSTER_MAGIC UINT64_C(0x3172657473756c63) /* "cluster1" */
+constexpr uint64_t CLUSTER_MAGIC = 0x3172657473756c63; /* "cluster1" */
 
 static void append_address(struct buffer *file, const struct address *address)
 {

@@ -18,7 +18,7 @@
 #include "node/replica/cuts/cuts.h"
 #include "proto/wire/cut.h"
 
-#define NO_GOAL UINT64_MAX
+constexpr uint64_t NO_GOAL = UINT64_MAX;
 
 enum { HOMES_BYTES_MAX = 4 << 20 };
 

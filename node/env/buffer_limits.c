@@ -10,7 +10,7 @@ enum {
     WAITING_BYTES_MAX = 256 << 20,
 };
 
-#define UNLIMITED (UINT64_C(1) << 50)
+constexpr uint64_t UNLIMITED = UINT64_C(1) << 50;
 
 static uint64_t key_bytes_max(uint64_t memory_max)
 {

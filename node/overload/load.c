@@ -3,10 +3,8 @@
 
 #include "proto/base/memory.h"
 
-enum {
-    RECENT_US = 1000000, /* the mean follows the weight within about this time */
-    IDLE_US = 4 * RECENT_US,
-};
+constexpr int RECENT_US = 1000000; /* the mean follows the weight within about this time */
+constexpr int IDLE_US = 4 * RECENT_US;
 
 struct load *load_part(struct load *whole, uint64_t name)
 {

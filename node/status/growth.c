@@ -4,7 +4,7 @@
 #include "proto/base/bytes.h"
 
 enum { FIRST_MS = 5000, SAMPLE_MS = 30 * 60 * 1000 };
-#define LEFT_MS_MAX (1000. * 86400 * 1000) /* 1,000 days */
+constexpr double LEFT_MS_MAX = 1000. * 86400 * 1000; /* 1,000 days */
 
 void growth_note(struct growth *growth, uint64_t now_ms, uint64_t keys)
 {

@@ -30,7 +30,7 @@
 #include "proto/base/map.h"
 
 /* This bit marks the tags of the reads that the store issues for its own work. */
-#define STORE_TAG_OWN (UINT64_C(1) << 63)
+constexpr uint64_t STORE_TAG_OWN = UINT64_C(1) << 63;
 
 struct store_recovery;
 

@@ -10,10 +10,10 @@
 #include "ring/epoch.h"
 
 enum { STORE_BOOT_SIZE = 64 };
-#define STORE_STATE_MAGIC        UINT64_C(0x3165746174737331) /* "1sstate1" */
+constexpr uint64_t STORE_STATE_MAGIC = 0x3165746174737331; /* "1sstate1" */
 /* This magic is used once `purged_below` is set. Releases without purging do not know it, and so
  * refuse to open a log with purge records. */
-#define STORE_STATE_MAGIC_PURGED UINT64_C(0x3265746174737331)
+constexpr uint64_t STORE_STATE_MAGIC_PURGED = 0x3265746174737331;
 
 struct state_file {
     uint64_t store_id, incarnation;
@@ -58,7 +58,7 @@ static inline uint64_t state_file_epoch_number(const struct state_file *file)
 
 /* The file store/FORMAT lists the cluster's features that the store needs. It can also list
  * compression, which concerns only this store. */
-#define STORE_FEATURE_COMPRESSION (UINT32_C(1) << 31)
+constexpr uint32_t STORE_FEATURE_COMPRESSION = UINT32_C(1) << 31;
 
 /* The last line of store/FORMAT may be the word "features", followed by their names. Cuts that line
  * off `*format`, and adds the features to `*features`. Returns false if this version does not know

@@ -5,7 +5,7 @@
 
 static_assert(SEAL_NONCE_SIZE == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES, "its nonce");
 static_assert(SEAL_TAG_SIZE == crypto_aead_xchacha20poly1305_ietf_ABYTES, "its tag");
-static_assert((int)KEY_RING_DERIVED_SIZE == crypto_aead_xchacha20poly1305_ietf_KEYBYTES, "its key");
+static_assert(KEY_RING_DERIVED_SIZE == crypto_aead_xchacha20poly1305_ietf_KEYBYTES, "its key");
 
 /* The associated data of the cipher: the datagram's header, which is sent in the clear, and the
  * digest of the cluster's name, which is not sent. */

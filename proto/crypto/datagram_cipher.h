@@ -7,15 +7,13 @@
 
 #include "proto/crypto/key_ring.h"
 
-enum {
-    SEAL_VERSION = 0x81, /* an unsealed datagram begins with another byte */
-    SEAL_REFUSAL_VERSION = 0x82,
-    SEAL_REFUSAL_SIZE_MAX = 3 + 4 * KEY_RING_MAX,
-    SEAL_HEADER_SIZE = 1 + 4,
-    SEAL_NONCE_SIZE = 3 * 8,
-    SEAL_TAG_SIZE = 16,
-    SEAL_OVERHEAD = SEAL_HEADER_SIZE + SEAL_NONCE_SIZE + SEAL_TAG_SIZE,
-};
+constexpr int SEAL_VERSION = 0x81; /* an unsealed datagram begins with another byte */
+constexpr int SEAL_REFUSAL_VERSION = 0x82;
+constexpr int SEAL_REFUSAL_SIZE_MAX = 3 + 4 * KEY_RING_MAX;
+constexpr int SEAL_HEADER_SIZE = 1 + 4;
+constexpr int SEAL_NONCE_SIZE = 3 * 8;
+constexpr int SEAL_TAG_SIZE = 16;
+constexpr int SEAL_OVERHEAD = SEAL_HEADER_SIZE + SEAL_NONCE_SIZE + SEAL_TAG_SIZE;
 
 enum seal_outcome {
     SEAL_E_MALFORMED = 1, /* too short to be a sealed datagram */

@@ -12,7 +12,8 @@
 
 #include "proto/base/hash.h"
 
-enum { KEY_RING_MAX = CLUSTER_KEYS_MAX, KEY_RING_DERIVED_SIZE = 32 };
+constexpr int KEY_RING_MAX = CLUSTER_KEYS_MAX;
+constexpr int KEY_RING_DERIVED_SIZE = 32;
 
 enum key_ring_outcome {
     KEY_RING_E_MALFORMED = 1, /* a line is not a key, or the key is all zeroes */

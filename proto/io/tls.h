@@ -9,13 +9,11 @@
 
 #include "proto/base/bytes.h"
 
-enum {
-    TLS_ERROR_SIZE = 512,
-    TLS_WORDS_SIZE = 96,
-    TLS_NAME_SIZE = 256,
-    TLS_NAMES_MAX = 32,
-    TLS_RECORD_SIZE = 16 << 10, /* the most content in one record */
-};
+constexpr int TLS_ERROR_SIZE = 512;
+constexpr int TLS_WORDS_SIZE = 96;
+constexpr int TLS_NAME_SIZE = 256;
+constexpr int TLS_NAMES_MAX = 32;
+constexpr int TLS_RECORD_SIZE = 16 << 10; /* the most content in one record */
 
 enum tls_outcome {
     TLS_E_MORE = 1, /* the handshake needs more bytes from the peer */

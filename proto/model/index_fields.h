@@ -13,15 +13,13 @@
 
 #include "proto/base/bytes.h"
 
-enum {
-    /* Raise this if terms.h ever gives a value other terms. Stored indexes keep their rules. */
-    INDEX_RULES = 1,
-    INDEX_FIELDS_MAX = 3,
-    INDEX_PATH_SIZE_MAX = 80, /* not counting the mark */
-    INDEX_PATH_NAMES_MAX = 8,
-    INDEX_FIELD_SIZE_MAX = INDEX_PATH_SIZE_MAX + 2,
-    INDEX_FIELDS_SIZE_MAX = 1 + INDEX_FIELDS_MAX * (1 + INDEX_FIELD_SIZE_MAX),
-};
+/* Raise this if terms.h ever gives a value other terms. Stored indexes keep their rules. */
+constexpr int INDEX_RULES = 1;
+constexpr int INDEX_FIELDS_MAX = 3;
+constexpr int INDEX_PATH_SIZE_MAX = 80; /* not counting the mark */
+constexpr int INDEX_PATH_NAMES_MAX = 8;
+constexpr int INDEX_FIELD_SIZE_MAX = INDEX_PATH_SIZE_MAX + 2;
+constexpr int INDEX_FIELDS_SIZE_MAX = 1 + INDEX_FIELDS_MAX * (1 + INDEX_FIELD_SIZE_MAX);
 
 struct index_field {
     struct bytes text; /* the normal form */

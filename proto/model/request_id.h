@@ -15,11 +15,9 @@
 
 #include "proto/base/hash.h"
 
-enum {
-    REQUEST_ID_SIZE = 16,
-    REQUEST_IDS_MAX = 256,  /* the most ids in a list after id_set_cut, ... */
-    REQUEST_TRACES_MAX = 8, /* ... and traces among them; each slows a put by 1-2 % */
-};
+constexpr int REQUEST_ID_SIZE = 16;
+constexpr int REQUEST_IDS_MAX = 256;  /* the most ids in a list after id_set_cut, ... */
+constexpr int REQUEST_TRACES_MAX = 8; /* ... and traces among them; each slows a put by 1-2 % */
 
 struct request_id {
     uint8_t bytes[REQUEST_ID_SIZE];

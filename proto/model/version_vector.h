@@ -24,7 +24,7 @@ enum { VERSION_VECTOR_ENTRIES_MAX = 4096, DOT_SIZE = 20 };
 
 /* Decoding refuses a higher counter, so that a counter from a peer cannot overflow when it is
  * incremented. */
-#define VERSION_VECTOR_COUNTER_MAX UINT64_C(0x7fffffffffffffff)
+constexpr uint64_t VERSION_VECTOR_COUNTER_MAX = 0x7fffffffffffffff;
 
 struct actor {
     /* A random number that the process has drawn. */
@@ -36,7 +36,7 @@ struct actor {
  * record's own actor. So the version vector itself shows which entries belong to plain values, and
  * which belong to data types and may be forgotten (node/TYPES.md). */
 enum twin { TWIN_ITEMS, TWIN_COUNTERS };
-#define ACTOR_E_MAX (UINT32_MAX - 2) /* The numbers above this one mark twins. */
+constexpr uint32_t ACTOR_E_MAX = UINT32_MAX - 2; /* The numbers above this one mark twins. */
 
 static inline struct actor twin_of(struct actor actor, enum twin twin)
 {
@@ -67,9 +67,9 @@ static inline bool twin_may_be_of(struct actor actor, uint64_t run)
 /* A *mark* is an entry that dates another one (trimming.h), and never has a value. Its actor comes
  * from a reserved range. A process would have to draw one of the highest runs, and then create two
  * billion actors, to reach that range. */
-#define MARK_RUN_MIN UINT64_C(0xffffffff00000000)
-#define MARK_E_MIN   UINT32_C(0x80000000)
-#define MARK_E_COUNT UINT32_C(0x40000000)
+constexpr uint64_t MARK_RUN_MIN = 0xffffffff00000000;
+constexpr uint32_t MARK_E_MIN = 0x80000000;
+constexpr uint32_t MARK_E_COUNT = 0x40000000;
 
 static inline bool actor_is_mark(struct actor actor)
 {

@@ -15,7 +15,7 @@ enum measure { BY_BYTES, BY_KEYS };
 
 /* Every partition has at least this weight, so that a member needs some room even to fetch an empty
  * one. */
-#define WEIGHT_MIN 1e-6
+constexpr double WEIGHT_MIN = 1e-6;
 
 /* The bytes of a partition of average size. */
 struct partition_size {

@@ -14,7 +14,7 @@
 enum { DAY_S = 86400, REFUSAL_SHOWN_S = 3600 };
 static const double watch_s = 0.5;
 
-static_assert((int)TLS_ERROR_SIZE <= (int)NODE_ERROR_SIZE, "an error is passed on whole");
+static_assert(TLS_ERROR_SIZE <= NODE_ERROR_SIZE, "an error is passed on whole");
 
 static int64_t now_s(void)
 {

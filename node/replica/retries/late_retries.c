@@ -10,7 +10,7 @@
 enum { SLOTS = 1 << 16 };
 
 /* An id that seems older than this does not really begin with a timestamp. */
-#define AGE_MS_MAX (UINT64_C(365) * 24 * 3600 * 1000)
+constexpr uint64_t AGE_MS_MAX = UINT64_C(365) * 24 * 3600 * 1000;
 
 static void note_unowned(struct replica *replica, const struct layout *before)
 {

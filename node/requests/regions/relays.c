@@ -19,9 +19,9 @@ enum {
     MARGIN_MS = 100,
 };
 
-#define WRITE_OPTIONS (RPC_OPTION_PW | RPC_OPTION_DW | RPC_OPTION_SLOPPY)
-#define READ_OPTIONS                                                                               \
-    (RPC_OPTION_R | RPC_OPTION_PR | RPC_OPTION_SLOPPY | RPC_OPTION_NOTFOUND_OK | RPC_OPTION_LWW)
+constexpr uint64_t WRITE_OPTIONS = RPC_OPTION_PW | RPC_OPTION_DW | RPC_OPTION_SLOPPY;
+constexpr uint64_t READ_OPTIONS =
+    RPC_OPTION_R | RPC_OPTION_PR | RPC_OPTION_SLOPPY | RPC_OPTION_NOTFOUND_OK | RPC_OPTION_LWW;
 
 /* --- sets of regions --- */
 

@@ -249,12 +249,12 @@ static bool end_phase(struct requests *requests, struct transaction *txn)
 
 static bool role_has_phase(enum transaction_role role, enum transaction_phase phase)
 {
-    constexpr unsigned of_clients = 1 << TRANSACTION_AWAITS_NODE | 1 << TRANSACTION_AWAITS_WINDOW |
+    constexpr unsigned OF_CLIENTS = 1 << TRANSACTION_AWAITS_NODE | 1 << TRANSACTION_AWAITS_WINDOW |
                                     1 << TRANSACTION_LOCKS | 1 << TRANSACTION_DECIDES |
                                     1 << TRANSACTION_UNLOCKS;
     static const unsigned phases[] = {
-        [ROLE_COMMIT] = of_clients | 1 << TRANSACTION_FORGETS,
-        [ROLE_SNAPSHOT] = of_clients | 1 << TRANSACTION_PEEKS | 1 << TRANSACTION_PEEKS_AGAIN,
+        [ROLE_COMMIT] = OF_CLIENTS | 1 << TRANSACTION_FORGETS,
+        [ROLE_SNAPSHOT] = OF_CLIENTS | 1 << TRANSACTION_PEEKS | 1 << TRANSACTION_PEEKS_AGAIN,
         [ROLE_ASKER] = 1 << TRANSACTION_ASKS | 1 << TRANSACTION_UNLOCKS,
         [ROLE_FINISHER] = 1 << TRANSACTION_UNLOCKS | 1 << TRANSACTION_FORGETS,
         [ROLE_LOOKER] = 1 << TRANSACTION_LOOKS,

@@ -30,8 +30,8 @@ enum { INDEX_SEQUENCE_BITS = 49, INDEX_SIZE_BITS = 27, INDEX_TAG_LOW_BITS = 7 };
 
 /* The highest sequence number. A loop that writes 300,000 records a second reaches it after 59
  * years. */
-#define INDEX_SEQUENCE_MAX ((UINT64_C(1) << INDEX_SEQUENCE_BITS) - 1)
-#define INDEX_SIZE_MAX     ((UINT32_C(1) << INDEX_SIZE_BITS) - 1)
+constexpr uint64_t INDEX_SEQUENCE_MAX = (UINT64_C(1) << INDEX_SEQUENCE_BITS) - 1;
+constexpr uint32_t INDEX_SIZE_MAX = (UINT32_C(1) << INDEX_SIZE_BITS) - 1;
 
 enum entry_flag {
     ENTRY_HINT = 1 << 0, /* the record is a hint */

@@ -17,7 +17,7 @@ enum {
     REST_MS_MAX = 20000,
 };
 
-#define NEVER UINT32_MAX
+constexpr uint32_t NEVER = UINT32_MAX;
 
 void store_candidates_fini(struct store_candidates *candidates)
 {

@@ -34,7 +34,7 @@ enum {
     RECORD_TARGET_COUNT = 47,
 };
 
-#define CRC_POLYNOMIAL UINT32_C(0x82f63b78) /* of CRC32C, with the lowest bit first */
+constexpr uint32_t CRC_POLYNOMIAL = 0x82f63b78; /* of CRC32C, with the lowest bit first */
 
 static const uint8_t magic[4] = {'S', 'h', 'L', '1'};
 

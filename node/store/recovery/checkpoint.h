@@ -32,9 +32,9 @@ enum {
 /* The root begins with one of these format numbers. A release ignores a checkpoint whose number it
  * does not know. The two earlier formats differ only in their entries, which have no own tags, or
  * no tags at all (index/tags.h). */
-#define CHECKPOINT_FORMAT             (UINT64_MAX - 3)
-#define CHECKPOINT_FORMAT_SHARED_TAGS (UINT64_MAX - 2)
-#define CHECKPOINT_FORMAT_UNTAGGED    (UINT64_MAX - 1)
+constexpr uint64_t CHECKPOINT_FORMAT = UINT64_MAX - 3;
+constexpr uint64_t CHECKPOINT_FORMAT_SHARED_TAGS = UINT64_MAX - 2;
+constexpr uint64_t CHECKPOINT_FORMAT_UNTAGGED = UINT64_MAX - 1;
 
 /* A saved entry has its tag in three pieces. The bit that marks an own tag and the six low bits lie
  * above the sequence number, and the other five bits lie above the sizes. */

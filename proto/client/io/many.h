@@ -9,7 +9,7 @@
 #include "proto/client/shoal.h"
 #include "proto/client/shoal_batch.h"
 
-#define MANY_NONE SIZE_MAX
+constexpr size_t MANY_NONE = SIZE_MAX;
 
 /* What the driver needs to know of a request of either type. */
 struct many_summary {

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-static_assert((int)TLS_ERROR_SIZE <= (int)SHOAL_ERROR_SIZE, "an error is passed on whole");
+static_assert(TLS_ERROR_SIZE <= SHOAL_ERROR_SIZE, "an error is passed on whole");
 
 static char *joined(const char *first, const char *between, const char *second)
 {

@@ -10,7 +10,8 @@
 #include "proto/base/bytes.h"
 #include "proto/model/request_id.h"
 
-#define CALLERS_TIME_MS_MAX (UINT64_C(1) << 47) /* so that later times still fit into an id */
+/* so that later times still fit into an id */
+constexpr uint64_t CALLERS_TIME_MS_MAX = UINT64_C(1) << 47;
 
 struct caller {
     uint64_t name;

@@ -14,7 +14,7 @@ struct client_turn {
 };
 
 /* The machine's own requests have this bit in their msgid, together with the method. */
-#define DISPATCH_OWN_MSGID UINT32_C(0x80000000)
+constexpr uint32_t DISPATCH_OWN_MSGID = 0x80000000;
 
 void dispatch_emit(struct client_turn *turn, enum client_effect_kind kind, uint64_t link,
                    unsigned attempt);

@@ -7,7 +7,7 @@
 
 #include "proto/client/lib/dispatch.h"
 
-#define EXPIRED_MSGID (DISPATCH_OWN_MSGID | 3U << 8 | RPC_PING)
+constexpr uint32_t EXPIRED_MSGID = DISPATCH_OWN_MSGID | 3U << 8 | RPC_PING;
 
 /* Counts a request that has waited for the whole of `timeout_ms`. */
 void expired_note(struct client *client, uint64_t timeout_ms, uint64_t now_us);

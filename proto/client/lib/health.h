@@ -7,7 +7,7 @@
 
 #include "proto/client/lib/dispatch.h"
 
-#define HEALTH_MSGID (DISPATCH_OWN_MSGID | 2U << 8 | RPC_PING)
+constexpr uint32_t HEALTH_MSGID = DISPATCH_OWN_MSGID | 2U << 8 | RPC_PING;
 
 enum {
     HEALTH_LOOK_US = 20 * 1000, /* the interval of health_look */

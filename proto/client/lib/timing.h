@@ -10,7 +10,7 @@
 bool timing_has_deadline(const struct pending *pending);
 #include "proto/msgpack/tree.h"
 
-#define TIMING_MSGID (DISPATCH_OWN_MSGID | 1U << 8 | RPC_PING)
+constexpr uint32_t TIMING_MSGID = DISPATCH_OWN_MSGID | 1U << 8 | RPC_PING;
 
 /* Asks the node for its clock, unless such a request is under way already. */
 void timing_ask(struct client_turn *turn, struct link *link);

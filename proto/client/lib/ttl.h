@@ -5,7 +5,7 @@
 
 #include "proto/base/base.h"
 
-#define TTL_YEAR_MS (365 * UINT64_C(86400000))
+constexpr uint64_t TTL_YEAR_MS = 365 * UINT64_C(86400000);
 /* Follows the name of the option. */
 #define TTL_UNIX_TIME_TEXT                                                                         \
     "takes a duration, but this looks like a Unix time; subtract the present time (0 means no "    \

@@ -10,7 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define DAY_MS UINT64_C(86400000)
+constexpr uint64_t DAY_MS = 86400000;
 
 /* It has no character that JSON escapes, so that people can copy it from the raw answer. */
 #define KEY_RECIPE                                                                                 \

@@ -95,6 +95,6 @@ enum redis_plan {
     PLAN_WATCH,  /* the read of WATCH; it needs the exact version, so no write shares its turn */
 };
 
-#define REDIS_SMALL_AMOUNT (INT64_C(1) << 40)
+constexpr int64_t REDIS_SMALL_AMOUNT = INT64_C(1) << 40;
 
 enum redis_plan redis_plan_of(const struct redis_action *action);

@@ -17,7 +17,7 @@
 #include "proto/client/shoal_transaction.h"
 #include "proto/wire/rpc_transaction.h"
 
-static_assert((int)REDIS_JOINT_KEYS_MAX <= (int)RPC_TRANSACTION_ITEMS_MAX);
+static_assert(REDIS_JOINT_KEYS_MAX <= RPC_TRANSACTION_ITEMS_MAX);
 
 #define COMMIT_LIMIT   "4 MiB of keys and values to write"
 #define SNAPSHOT_LIMIT "16 MiB of values to read"

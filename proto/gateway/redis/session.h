@@ -25,16 +25,14 @@
 #include "proto/gateway/redis/action.h"
 #include "proto/gateway/redis/resp.h"
 
-enum {
-    REDIS_DATABASES = 16,
-    /* Many clients send a whole pipeline before they read its first answer. */
-    REDIS_OUTPUT_MAX = 128 << 20,
-    REDIS_JOINT_KEYS_MAX = 100, /* so many keys can be read and changed at one moment */
-};
+constexpr int REDIS_DATABASES = 16;
+/* Many clients send a whole pipeline before they read its first answer. */
+constexpr int REDIS_OUTPUT_MAX = 128 << 20;
+constexpr int REDIS_JOINT_KEYS_MAX = 100; /* so many keys can be read and changed at one moment */
 
 /* Clients choose commands and options by this version. */
-#define REDIS_VERSION        "7.2.0"
-#define REDIS_VERSION_NUMBER 0x070200
+#define REDIS_VERSION "7.2.0"
+constexpr int REDIS_VERSION_NUMBER = 0x070200;
 
 #define REDIS_NO_AUTH "NOAUTH Authentication required."
 

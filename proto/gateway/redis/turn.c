@@ -24,7 +24,7 @@ enum {
 
 /* An add must keep its result within this bound. Then none of the intermediate sums of its turn's
  * small amounts can overflow. */
-#define SAFE_SUM (INT64_MAX - REDIS_SMALL_AMOUNT * 2 * TURN_STEPS_MAX)
+constexpr int64_t SAFE_SUM = INT64_MAX - REDIS_SMALL_AMOUNT * 2 * TURN_STEPS_MAX;
 
 struct redis_turn {
     LIST_ENTRY(redis_turn) link;

@@ -6,7 +6,7 @@
 
 #include "proto/tool/backup/reader.h"
 
-#define DATE_UNKNOWN UINT64_MAX
+constexpr uint64_t DATE_UNKNOWN = UINT64_MAX;
 
 /* Corrects `dates_ms`, which has the dates of the backups from the oldest to the newest, with 0 for
  * unknown dates. Each date that is not believed is replaced by the next believed one, since its

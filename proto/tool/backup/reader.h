@@ -20,7 +20,9 @@
 #include "proto/model/indexes.h"
 #include "proto/tool/backup/export/export_file.h"
 
-enum { BACKUP_ERROR_SIZE = 1024, BACKUP_BUCKETS_MAX = 64, BACKUP_PREFIXES_MAX = 8 };
+constexpr int BACKUP_ERROR_SIZE = 1024;
+constexpr int BACKUP_BUCKETS_MAX = 64;
+constexpr int BACKUP_PREFIXES_MAX = 8;
 
 enum backup_access {
     /* Waits until no thinning runs, and keeps new ones out. It works on a read-only disk. */

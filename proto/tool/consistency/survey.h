@@ -24,7 +24,7 @@ enum {
 };
 
 /* The delay of a probe that has never seen its write. */
-#define SURVEY_UNSEEN_US (UINT64_C(1) << 39)
+constexpr uint64_t SURVEY_UNSEEN_US = UINT64_C(1) << 39;
 
 /* One client port. A node with several event loops has several. */
 struct survey_node {

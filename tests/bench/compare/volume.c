@@ -23,7 +23,7 @@
 #include <time.h>
 #include <unistd.h>
 
-constexpr uint64_t volume_size = UINT64_C(16) << 30;
+constexpr uint64_t VOLUME_SIZE = UINT64_C(16) << 30;
 enum {
     PAGE_BYTES = 4096,
     TRANSFER_MAX = 256 << 10, /* clouds count a larger one as several */
@@ -92,7 +92,7 @@ static void take_request(const struct fuse_in_header *header)
                                             .max_pages = TRANSFER_MAX / PAGE_BYTES};
     static struct fuse_attr_out file = {
         .attr_valid = FOREVER_S,
-        .attr = {.ino = FUSE_ROOT_ID, .size = volume_size, .mode = S_IFREG | 0600, .nlink = 1}};
+        .attr = {.ino = FUSE_ROOT_ID, .size = VOLUME_SIZE, .mode = S_IFREG | 0600, .nlink = 1}};
     /* A request to read begins with the same fields. */
     const struct fuse_write_in *range = (const void *)(header + 1);
 
@@ -109,7 +109,7 @@ static void take_request(const struct fuse_in_header *header)
         break;
     case FUSE_READ:
     case FUSE_WRITE:
-        if (range->offset + range->size > volume_size)
+        if (range->offset + range->size > VOLUME_SIZE)
             errx(EXIT_FAILURE, "a transfer passes the end of the volume");
         if (header->opcode == FUSE_WRITE)
             memcpy(volume.data + range->offset, range + 1, range->size);
@@ -148,7 +148,7 @@ static void mount_over(const char *file)
 {
     char options[64];
 
-    volume.data = mmap(nullptr, volume_size, PROT_READ | PROT_WRITE,
+    volume.data = mmap(nullptr, VOLUME_SIZE, PROT_READ | PROT_WRITE,
                        MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     volume.fuse = open("/dev/fuse", O_RDWR | O_NONBLOCK | O_CLOEXEC);
     (void)snprintf(options, sizeof(options), "fd=%d,rootmode=%o,user_id=0,group_id=0", volume.fuse,

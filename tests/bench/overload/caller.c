@@ -12,7 +12,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { CALLERS = 128, WARM_UP_S = 1, MEASURED_S = 3, SECOND_US = 1000000 };
+constexpr int CALLERS = 128;
+constexpr int WARM_UP_S = 1;
+constexpr int MEASURED_S = 3;
+constexpr int SECOND_US = 1000000;
 enum { DEADLINE_MS = 1000, PATIENT_MS = 20000, TICK_MS = 5 };
 enum { CLIENTS_MAX = 256, SECONDS_MAX = 256, VALUE_SIZE = 1000 };
 

@@ -7,13 +7,11 @@
 
 #include "tests/sim/driver/driver.h"
 
-enum {
-    TESTBED_NODES_MAX = 6,
-    TESTBED_FIRST_CLIENT = DRIVER_ENDPOINTS, /* its endpoint in the network */
-    TESTBED_CLIENTS_MAX = 11,
-    TESTBED_SOCKETS = 256,
-    SECOND_US = 1000000,
-};
+constexpr int TESTBED_NODES_MAX = 6;
+constexpr int TESTBED_FIRST_CLIENT = DRIVER_ENDPOINTS; /* its endpoint in the network */
+constexpr int TESTBED_CLIENTS_MAX = 11;
+constexpr int TESTBED_SOCKETS = 256;
+constexpr int SECOND_US = 1000000;
 
 enum testbed_kind {
     TESTBED_SERVE = DRIVER_KIND_END, /* a node has time for the next arrival */

@@ -129,7 +129,7 @@ static void test_all_owners_report_the_key_until_it_is_written(void **state)
 {
     struct fixture *f = *state;
 
-    for (unsigned i = 0; i < HARMS * ENDINGS; i++) {
+    for (unsigned i = 0; i < (unsigned)HARMS * ENDINGS; i++) {
         if (i > 0)
             start_over(f);
         lose_last_copy(f, i % HARMS);
@@ -149,10 +149,10 @@ static void test_every_copy_may_be_damaged(void **state)
 {
     struct fixture *f = *state;
 
-    for (unsigned i = 0; i < 2 * HARMS * ENDINGS; i++) {
+    for (unsigned i = 0; i < 2 * (unsigned)HARMS * ENDINGS; i++) {
         if (i > 0)
             start_over(f);
-        form_and_put(f, i < HARMS * ENDINGS ? 1 : 3);
+        form_and_put(f, i < (unsigned)HARMS * ENDINGS ? 1 : 3);
         for (unsigned machine = 0; machine < f->rig.count; machine++)
             harm_record(f, machine, i % HARMS);
         check_gets_fail(f);

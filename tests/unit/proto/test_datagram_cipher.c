@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-static_assert((int)SEAL_OVERHEAD <= (int)GOSSIP_SEAL_SIZE_MAX, "gossip leaves room for it");
+static_assert(SEAL_OVERHEAD <= GOSSIP_SEAL_SIZE_MAX, "gossip leaves room for it");
 
 struct fixture {
     struct key_ring ring;

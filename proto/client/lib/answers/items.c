@@ -53,7 +53,7 @@ static struct bytes name_of(const struct shoal_item *item)
 static bool take(struct shoal_bytes *rest, enum part part, struct shoal_item *ret_item)
 {
     struct reader reader = {.rest = bytes_of(rest->data, rest->size)};
-    struct shoal_item item = {.kind = (enum shoal_item_kind)(SHOAL_ITEM_ELEMENT + part)};
+    struct shoal_item item = {.kind = (enum shoal_item_kind)(SHOAL_ITEM_ELEMENT + (unsigned)part)};
     struct bytes name, value = {0};
     struct packed packed;
 

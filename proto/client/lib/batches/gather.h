@@ -8,7 +8,7 @@
 #include "proto/client/lib/dispatch.h"
 
 /* The msgid of a batch has these bits, and a serial number in the others. */
-#define GATHER_MSGID (DISPATCH_OWN_MSGID | UINT32_C(1) << 30)
+constexpr uint32_t GATHER_MSGID = DISPATCH_OWN_MSGID | UINT32_C(1) << 30;
 
 /* Returns a ready link to the node whose output ends with a batch that has room, or NULL. */
 struct link *gather_open_link(const struct endpoints *endpoints, unsigned index);

@@ -8,7 +8,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-#define EXACT_MAX 0x1p53 /* a double holds every integer below this */
+constexpr double EXACT_MAX = 0x1p53; /* a double holds every integer below this */
 
 enum { UUID_SIZE = 16 };
 

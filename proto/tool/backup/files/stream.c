@@ -28,10 +28,10 @@ enum {
     BLOCK_SIZE = 4096,
 };
 
-#define LAST_FRAME (UINT32_C(1) << 31)
+constexpr uint32_t LAST_FRAME = UINT32_C(1) << 31;
 
 static_assert(NONCE_SIZE == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES, "the id and a number");
-static_assert((int)STREAM_ID_SIZE == (int)HASH_KEY_SIZE, "the id is the checksum's key");
+static_assert(STREAM_ID_SIZE == HASH_KEY_SIZE, "the id is the checksum's key");
 
 /* --- the key --- */
 

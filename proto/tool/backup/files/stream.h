@@ -9,7 +9,9 @@
 
 #include <stdio.h>
 
-enum { STREAM_ID_SIZE = 16, STREAM_KEY_SIZE = 32, STREAM_FRAME_SIZE = 128 << 10 };
+constexpr int STREAM_ID_SIZE = 16;
+constexpr int STREAM_KEY_SIZE = 32;
+constexpr int STREAM_FRAME_SIZE = 128 << 10;
 
 enum stream_kind { STREAM_MANIFEST = 1, STREAM_INDEX, STREAM_DATA };
 

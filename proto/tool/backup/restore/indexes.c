@@ -41,7 +41,7 @@ static void print_command(const struct arguments *arguments, const struct declar
     char texts[NAMES_MAX][BUCKET_SIZE_MAX + 1] = {0};
     const char *words[NAMES_MAX];
 
-    static_assert((int)INDEX_FIELD_SIZE_MAX <= (int)BUCKET_SIZE_MAX, "a field fits into `texts`");
+    static_assert(INDEX_FIELD_SIZE_MAX <= BUCKET_SIZE_MAX, "a field fits into `texts`");
     for (unsigned i = 0; i < count; i++) {
         words[i] = memcpy(texts[i], names[i].data, names[i].size);
         if (strlen(words[i]) != names[i].size || !text_is_readable(words[i])) {

@@ -30,7 +30,7 @@ static const char moved[] = "partitions have moved";
 static const char lost[] =
     "too many nodes have restarted, partitions have moved, or writes have outrun the tool";
 
-static_assert((int)BACKUP_BUCKETS_MAX == (int)CUT_BUCKETS_MAX, "a request has all buckets");
+static_assert(BACKUP_BUCKETS_MAX == CUT_BUCKETS_MAX, "a request has all buckets");
 
 /* --- requests --- */
 
