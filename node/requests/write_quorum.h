@@ -28,7 +28,7 @@ enum write_outcome {
     WRITE_E_TIMEOUT,
 };
 
-enum write_state {
+enum write_state : uint8_t {
     WRITE_UNASKED = 0,
     WRITE_ASKED,
     WRITE_ACKED,
@@ -39,10 +39,10 @@ enum write_state {
 struct write_target {
     bool owner;
     bool down;
-    bool stood_in;      /* A fallback was asked to take this owner's copy. */
-    bool durable;       /* It has acknowledged that the write is synced to its disk. */
-    bool spare;         /* This fallback was told that the quorum does not need its hint. */
-    uint8_t state;      /* An enum write_state. */
+    bool stood_in; /* A fallback was asked to take this owner's copy. */
+    bool durable;  /* It has acknowledged that the write is synced to its disk. */
+    bool spare;    /* This fallback was told that the quorum does not need its hint. */
+    enum write_state state;
     uint8_t outcome;    /* Why it is WRITE_REFUSED, as an enum message_outcome. */
     uint8_t stands_for; /* The index of the owner for which this fallback stands in. */
     uint64_t asked_us, answered_us;
