@@ -126,6 +126,10 @@ function strip(line,    out, end) {
     return out
 }
 function check_own_include(path,    target) {
+    if (FILENAME ~ /^proto\/client\/shoal[a-z_]*[.]h$/) { # installed side by side, without the tree
+        if (path !~ /^shoal[a-z_]*[.]h$/) breach("an installed header includes " path)
+        return
+    }
     target = layer_of(path)
     if (layer != "tests" && target == "tests")
         breach(layer " includes " path ", which belongs to the tests")
@@ -319,6 +323,7 @@ self_test()
     plant node/control/a.c '    x = control_has_moved(control);' 'functions of facts.h'
     plant node/a.c '#include "tests/sim/world/heap.h"' 'belongs to the tests'
     plant node/a.c '#include "store.h"' 'not spelled from the root'
+    plant proto/client/shoal_a.h '#include "proto/base/bytes.h"' 'an installed header includes'
     plant node/a.c '#include <ev.h>' 'ev.h outside node/io'
     plant proto/a.c '#include <ev.h>' 'ev.h outside node/io'
     plant node/io/a.c '#include <msgpack.h>' 'msgpack.h outside proto'
@@ -371,6 +376,7 @@ self_test()
     plant proto/a.c '#include <msgpack.h>\n/* malloc(1) and\n time(0) */ mem_free(x); // free(x)' ''
     plant ring/a.c 'x->free(y); z.time(1); say("time(1)"); uptime(2); c = \x27"\x27;' ''
     plant gossip/a.h '#include <sys/queue.h>' ''
+    plant proto/client/shoal_a.h '#include "shoal.h"' ''
     plant proto/base/bits.h 'x = __builtin_ctzg(y);' ''
     plant proto/base/memory.c '#include <sys/mman.h>\nfree(x);' ''
     plant proto/tool/a.c '#include <stdio.h>\nx = getenv("X"); f = fopen(x, "r"); puts(x);' ''

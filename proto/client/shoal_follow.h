@@ -32,9 +32,7 @@
  * manual/use/following.md says what is guaranteed, and when resets happen. */
 #pragma once
 
-#ifndef SHOAL_MUST_CHECK
-#error "include <shoal.h> before <shoal_follow.h>"
-#endif
+#include "shoal.h"
 
 #if defined(__GNUC__)
 #pragma GCC visibility push(default)

@@ -34,9 +34,7 @@
  * you use a member that it does not know. */
 #pragma once
 
-#ifndef SHOAL_MUST_CHECK
-#error "include <shoal.h> before <shoal_index.h>"
-#endif
+#include "shoal.h"
 
 #if defined(__GNUC__)
 #pragma GCC visibility push(default)

@@ -7,9 +7,7 @@
  */
 #pragma once
 
-#ifndef SHOAL_MUST_CHECK
-#error "include <shoal.h> before <shoal_register.h>"
-#endif
+#include "shoal.h"
 
 #if defined(__GNUC__)
 #pragma GCC visibility push(default)

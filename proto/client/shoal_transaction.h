@@ -33,9 +33,7 @@
  * member that it does not know. */
 #pragma once
 
-#ifndef SHOAL_TTL_KEEP
-#error "include <shoal.h> and <shoal_register.h> before <shoal_transaction.h>"
-#endif
+#include "shoal_register.h"
 
 #if defined(__GNUC__)
 #pragma GCC visibility push(default)

@@ -24,9 +24,7 @@
  * context the handle reads the key's context, as it does before a delete. */
 #pragma once
 
-#ifndef SHOAL_MUST_CHECK
-#error "include <shoal.h> before <shoal_types.h>"
-#endif
+#include "shoal.h"
 
 #if defined(__GNUC__)
 #pragma GCC visibility push(default)

@@ -20,9 +20,7 @@
  * may not appear at all. */
 #pragma once
 
-#ifndef SHOAL_MUST_CHECK
-#error "include <shoal.h> before <shoal_watch.h>"
-#endif
+#include "shoal.h"
 
 #if defined(__GNUC__)
 #pragma GCC visibility push(default)

@@ -134,6 +134,16 @@ def test_the_header_is_c99_and_cxx():
                     *installed().flags('--cflags'))
 
 
+def test_each_installed_header_compiles_by_itself():
+    names = {header.name for header in installed().header.parent.glob('shoal*.h')}
+    assert names == {header.name for header in CLIENT.glob('shoal*.h')}
+    sources = [installed().directory / f'only_{name}.c' for name in sorted(names)]
+    for source, name in zip(sources, sorted(names)):
+        source.write_text(f'#include <{name}>\n')
+    for compiler in ([*CC, '-std=c99'], [CXX, '-std=c++11', '-x', 'c++']):
+        run_program(*compiler, *STRICT, '-fsyntax-only', *installed().flags('--cflags'), *sources)
+
+
 def user(part, node, libraries=None, **rest):
     program = installed().compile(HERE / 'libshoal_user.c', '-std=c99', *STRICT,
                                   libraries=libraries)
