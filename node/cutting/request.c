@@ -9,13 +9,14 @@
 enum { POLLS_MAX = 16 }; /* for each kind of token */
 
 /* The tool of 0.15 takes the error `unknown_method` for a cluster without transactions. From this
- * answer it learns that its watch is lost, and marks its backup if transactions are in use. */
+ * answer it learns that its tracking of writes is lost, and marks its backup if transactions are in
+ * use. */
 static void pack_touched(const struct cut_answer *answer, struct buffer *packed)
 {
-    enum { WATCH_LOST = 3 };
+    enum { TRACKING_LOST = 3 };
 
     pack_map(packed, 8);
-    pack_entry_uint(packed, "state", WATCH_LOST);
+    pack_entry_uint(packed, "state", TRACKING_LOST);
     pack_entry_bin(packed, "cursor", bytes_of_string("none"));
     pack_entry_bin(packed, "registers", bytes_of(NULL, 0));
     pack_entry_bool(packed, "more", false);
