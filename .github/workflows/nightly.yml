@@ -24,7 +24,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [nightly, debian, downloads, kubernetes, manifests, arm64, redis]
+        suite: [nightly, debian, downloads, kubernetes, manifests, arm64, redis, newest]
     env:
       SUITE: ${{ matrix.suite }}
       TESTS_ENGINE: install
@@ -42,7 +42,7 @@ jobs:
       - run: for path in "$PWD" "$PWD/.git"; do git config --global --add safe.directory "$path"; done
       # Debian 12 has no Valkey, no SDK of OpenTelemetry and no Kubernetes control plane. The newest control
       # plane is taken, because each release of Kubernetes is supported for only about a year.
-      - if: contains(fromJSON('["nightly", "kubernetes", "manifests", "redis"]'), matrix.suite)
+      - if: contains(fromJSON('["nightly", "kubernetes", "manifests", "redis", "newest"]'), matrix.suite)
         uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
