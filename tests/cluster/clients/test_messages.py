@@ -10,6 +10,7 @@ import pytest
 from harness.client_rules import CLIENTS
 from harness.cluster import (SLOW_S, TOOL, Refused, environment, free_port, refused, shoal, shoald,
                              wait_until, wait_whole)
+from harness.node_version import require_node_js
 
 pytestmark = pytest.mark.quick
 
@@ -63,6 +64,7 @@ def test_a_token_is_made_into_its_file_and_its_absence_is_named(cluster):
 
 def in_libraries(python, javascript, prefix=(), **variables):
     """What each library says when a program fails."""
+    require_node_js()
     start = f'import {{ Client }} from "{(CLIENTS / "node/lib/client.js").as_uri()}"; '
     for program in ([sys.executable, '-Bc', f'import shoal; {python}'],
                     ['node', '--input-type=module', '-e', start + javascript]):
