@@ -482,7 +482,8 @@ def test_token_files_and_variables_are_read_as_meant(cluster):
     for content in saved_variants(made.stderr.replace('\n', ' \t\xa0\n\n ')):
         token.write_bytes(content)
         done = shoal('status', variables=variables)
-        assert done.returncode == 0, (content, done)
+        is_utf32 = content.startswith(''.encode('utf-32'))  # The rule for a token's file refuses that.
+        assert done.returncode == (2 if is_utf32 else 0), (content, done)
     done = shoal('status', '--node', node.address, variables=dict.fromkeys(variables, ''))
     assert 'asks for a token' in done.stderr, done
 
