@@ -130,6 +130,8 @@ def pytest_terminal_summary(terminalreporter, config):
     reports = terminalreporter.getreports('failed') + terminalreporter.getreports('error')
     if tests := sorted({config.cwd_relative_nodeid(report.nodeid) for report in reports}):
         terminalreporter.section('to replay')
+        if sys.flags.hash_randomization and not config.getoption('numprocesses', 0):
+            terminalreporter.line('Sets had a random order, because pytest began without PYTHONHASHSEED=0.')
         if not seeds.LIBRARY.exists():
             terminalreporter.line(f'The nodes had no seeds, because {seeds.LIBRARY} is missing.')
         for test in tests:

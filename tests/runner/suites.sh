@@ -347,6 +347,7 @@ suite_newest()
     quietly micromamba create -y -p "$prefix" -c conda-forge python django go-nocgo msgpack-python gevent \
         pytest pytest-timeout pytest-xdist jsonschema pyyaml || return
     files=(tests/cluster/clients/test_{python_*,django,go_client,api_help,batches,functions,tls_clients}.py
+        tests/cluster/clients/test_{small_gets,order_vectors}.py
         tests/cluster/clients/test_{client_{hooks,rules,settings,tables,types},{follow,transaction}_clients}.py)
     # Go's race detector needs cgo.
     local -x PATH=$prefix/bin:$PATH CGO_ENABLED=1 BUILD=build/quick
