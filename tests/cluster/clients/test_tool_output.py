@@ -109,7 +109,7 @@ def test_help_describes_a_shared_flag_only_for_its_command():
     restore, bench, load = (shoal(name, '--help').stdout for name in ('restore', 'bench', 'load'))
     assert 'restore only this bucket' in restore and 'but keep new ones' in restore
     assert 'bench' not in restore + load and 'restore' not in bench and 'load' not in bench
-    assert 'connection (16)' in bench and 'connection (256)' in load
+    assert 'connection (16)' in bench and 'connection (512)' in load
 
 
 def test_a_token_that_is_not_made_is_reported_at_the_terminal(cluster):
