@@ -22,5 +22,5 @@ struct gateway_program {
 /* Serves clients until SIGTERM or SIGINT arrives. Returns false if the gateway could not start or
  * had to stop; the cause is then on standard error. The program must ignore SIGPIPE, and see to it
  * that writes to `stderr` do not block. */
-MUST_CHECK bool gateway_serve(const struct gateway_settings *settings,
+MUST_CHECK bool gateway_serve(const struct gateway_settings *given,
                               const struct gateway_program *program);
