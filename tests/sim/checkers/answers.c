@@ -129,11 +129,6 @@ static void check_overlap(struct checker *checker, const struct op *op)
         checker->overlaps_checked += op->due[op->owners].clock.count > 0;
 }
 
-static unsigned count_bits(unsigned bits)
-{
-    return BITS_COUNT(bits);
-}
-
 /* Whether the disks bear out the acks of a put. The machines in `others` count as having it, too.
  */
 static bool acks_are_true(const struct checker *checker, const struct op *op, unsigned others)
@@ -146,14 +141,14 @@ static bool acks_are_true(const struct checker *checker, const struct op *op, un
         const struct reach_counts *at = &op->reach.at[site];
         const unsigned here = written & checker->sites.machines[site];
 
-        if (count_bits(here & owners) < at->owners ||
-            count_bits(here) < (unsigned)at->owners + at->fallbacks ||
-            count_bits(here & synced) < at->durable)
+        if (BITS_COUNT(here & owners) < at->owners ||
+            BITS_COUNT(here) < (unsigned)at->owners + at->fallbacks ||
+            BITS_COUNT(here & synced) < at->durable)
             return false;
     }
-    return (int)count_bits(written & owners) >= op->owners &&
-           (int)count_bits(written) >= op->owners + op->fallbacks &&
-           (int)count_bits(synced) >= op->durable;
+    return (int)BITS_COUNT(written & owners) >= op->owners &&
+           (int)BITS_COUNT(written) >= op->owners + op->fallbacks &&
+           (int)BITS_COUNT(synced) >= op->durable;
 }
 
 static void check_acks_on_disks(struct checker *checker, const struct op *op)
@@ -194,7 +189,7 @@ static void check_acks(struct checker *checker, const struct op *op)
                                   reach_is_enough(&op->reach, &checker->sites)));
 
     if (op->owners < 0 || op->fallbacks < 0 || op->durable < 0 || !enough ||
-        (unsigned)op->owners > count_bits(owners)) {
+        (unsigned)op->owners > BITS_COUNT(owners)) {
         checker_broken(checker, 7, (int)op->key,
                        "acks %d owners %d fallbacks %d durable for w=%u pw=%u dw=%u", op->owners,
                        op->fallbacks, op->durable, op->needed, op->needed_owners,
@@ -270,11 +265,11 @@ bool checker_discount_outsiders(const struct checker *checker, struct op *read)
     if (!read->outsiders)
         return true;
     if (checker->sites.count == 0)
-        return !excused(EXCUSE_OLD_DATA, read->owners <= (int)count_bits(read->outsiders));
+        return !excused(EXCUSE_OLD_DATA, read->owners <= (int)BITS_COUNT(read->outsiders));
     for (unsigned site = 0; site < checker->sites.count; site++) {
         struct reach_counts *at = &read->reach.at[site];
 
-        if (at->owners > count_bits(read->outsiders & checker->sites.machines[site])) {
+        if (at->owners > BITS_COUNT(read->outsiders & checker->sites.machines[site])) {
             any = true;
         } else if (excused(EXCUSE_OLD_DATA, at->owners > 0)) {
             at->owners = 0;

@@ -56,11 +56,6 @@ unsigned register_owners(const struct sim_cluster *cluster, unsigned key)
                              position_of(cluster, key));
 }
 
-static unsigned count_of(unsigned machines)
-{
-    return BITS_COUNT(machines);
-}
-
 /* Without a version, a state has begun again after a purge. */
 static uint64_t rank_of(const struct register_key *held, const struct register_view *view)
 {
@@ -135,10 +130,10 @@ void register_checker_lost(struct sim_cluster *cluster, unsigned machine, bool w
             !(wiped || driver_lost_sync(&cluster->driver, machine)))
             continue;
         held->losers |= 1U << machine;
-        if (count_of(held->losers) > 1 &&
+        if (BITS_COUNT(held->losers) > 1 &&
             !are_one_of_several_sites(cluster, held->losers, from & to))
             excuse(cluster, key, EXCUSE_REGISTER_SECOND_LOSS);
-        if (count_of(from) == 1 || count_of(to) == 1)
+        if (BITS_COUNT(from) == 1 || BITS_COUNT(to) == 1)
             excuse(cluster, key, EXCUSE_REGISTER_ONLY_COPY);
     }
 }
@@ -299,7 +294,7 @@ bool register_has_reached(const struct sim_cluster *cluster, unsigned key, unsig
                    stamp_of(&copy->record) == held->chosen &&
                    rank_of(held, &copy->view) == held->shown_rank;
     }
-    return 2 * holders > count_of(owners);
+    return 2 * holders > BITS_COUNT(owners);
 }
 
 void register_checker_shown(struct sim_cluster *cluster, unsigned key, uint64_t rank)
@@ -311,11 +306,12 @@ void register_checker_shown(struct sim_cluster *cluster, unsigned key, uint64_t 
 
     for (unsigned i = 0; i < DRIVER_NODES; i++)
         synced |= (unsigned)(held->copies[i].synced_rank >= rank) << i;
-    if (!(sites->count > 0 ? sites_were_majority(sites, synced) : 2 * count_of(synced) > owners) &&
+    if (!(sites->count > 0 ? sites_were_majority(sites, synced)
+                           : 2 * BITS_COUNT(synced) > owners) &&
         !held->excused_us) {
         register_broken(cluster, key,
                         "version %" PRIu64 " is shown, but only %u nodes have synced it", rank / 2,
-                        count_of(synced));
+                        BITS_COUNT(synced));
     }
     if (rank <= held->shown_rank)
         return;

@@ -3,11 +3,6 @@
 
 #include "proto/base/bits.h"
 
-static unsigned count_of(unsigned machines)
-{
-    return BITS_COUNT(machines);
-}
-
 /* --- sites ---------------------------------------------------------------------------------- */
 
 unsigned sites_find(const struct sites *sites, unsigned machine)
@@ -66,7 +61,7 @@ bool sites_were_majority(const struct sites *sites, unsigned machines)
     unsigned won = 0, lasting = 0;
 
     for (unsigned site = 0; site < sites->count; site++) {
-        won += 2 * count_of(machines & sites->machines[site]) > fewest_but_none(sites, site, 0);
+        won += 2 * BITS_COUNT(machines & sites->machines[site]) > fewest_but_none(sites, site, 0);
         lasting += sites_fewest(sites, site, 0) > 0;
     }
     return 2 * won > lasting;
@@ -77,11 +72,11 @@ bool sites_have_majority(const struct sites *sites, unsigned owners, unsigned ma
     unsigned won = 0, all = 0;
 
     if (sites->count == 0)
-        return 2 * count_of(machines & owners) > count_of(owners);
+        return 2 * BITS_COUNT(machines & owners) > BITS_COUNT(owners);
     for (unsigned site = 0; site < sites->count; site++) {
         const unsigned here = owners & sites->machines[site];
 
-        won += 2 * count_of(machines & here) > count_of(here);
+        won += 2 * BITS_COUNT(machines & here) > BITS_COUNT(here);
         all += here != 0;
     }
     return 2 * won > all;
@@ -172,12 +167,12 @@ bool reach_is_enough(const struct reach *reach, const struct sites *sites)
 bool reach_is_due_at(const struct reach *write, const struct sites *sites, unsigned site,
                      unsigned wiped)
 {
-    if (count_of(wiped & sites->machines[site]) < write->at[site].owners)
+    if (BITS_COUNT(wiped & sites->machines[site]) < write->at[site].owners)
         return true;
     if (write->at[site].owners == 0 || copies_since(sites, site, 0) > 3)
         return false;
     for (unsigned other = 0; other < sites->count; other++) {
-        if (count_of(wiped & sites->machines[other]) < write->at[other].owners &&
+        if (BITS_COUNT(wiped & sites->machines[other]) < write->at[other].owners &&
             sites_fewest(sites, other, 0) > 0)
             return true;
     }
@@ -228,11 +223,12 @@ bool reach_outlives(const struct reach *write, const struct sites *sites, uint64
         const struct reach_counts *at = &write->at[site];
         const unsigned acks = durable ? at->durable : (unsigned)at->owners + at->fallbacks;
 
-        if (count_of(lost & sites->machines[site]) < MIN(acks, sites_fewest(sites, site, begin_us)))
+        if (BITS_COUNT(lost & sites->machines[site]) <
+            MIN(acks, sites_fewest(sites, site, begin_us)))
             return true;
         best = MAX(best, acks);
         if (fewest_but_none(sites, site, begin_us) > 0)
             fewest = MIN(fewest, fewest_but_none(sites, site, begin_us));
     }
-    return count_of(lost) < MIN(best, fewest);
+    return BITS_COUNT(lost) < MIN(best, fewest);
 }
