@@ -3,6 +3,7 @@
 into sys.path."""
 import asyncio
 import contextlib
+import dataclasses
 import datetime
 import logging
 import os
@@ -11,6 +12,7 @@ import warnings
 from unittest import mock
 
 import django
+import pytest
 from django.conf import settings
 from django.contrib.sessions.backends.base import UpdateError
 from django.core.cache import cache, caches
@@ -107,6 +109,16 @@ async def check_async_variants():
     assert await cache.aget_many(['n', 'gone', 'absent']) == {'n': 20, 'gone': 2}
 
 
+def check_a_frozen_exception():
+    @dataclasses.dataclass(frozen=True)
+    class Secret(Exception):
+        def __reduce__(self):
+            raise self
+
+    with pytest.raises(Secret):
+        cache.set('k', Secret())
+
+
 def test_the_cache_has_the_whole_api(cluster):
     with site(cluster.start('a')) as db:
         values = [None, True, 0, -5, 1 << 70, 1.5, '', '12', b'12', {'day': datetime.date.today()}]
@@ -128,6 +140,7 @@ def test_the_cache_has_the_whole_api(cluster):
             assert cache.get_many(odd) == odd
         check_timeouts(db)
         check_large_entries()
+        check_a_frozen_exception()
         asyncio.run(check_async_variants())
 
         session = new_session(user='ann')

@@ -2,6 +2,7 @@
 """`update`, `modify` and `transact` change only what their function has changed: no expiry, and no number.
 client_mistakes.txt has the calls that they refuse, and go/tests/functions_test.go has Go's side."""
 import asyncio
+import dataclasses
 import functools
 import json
 import threading
@@ -86,6 +87,27 @@ def test_an_update_keeps_the_longest_expiry_of_the_siblings(db, node):
 def test_an_update_passes_on_a_stop_iteration(db):
     with pytest.raises(StopIteration):
         db.update('b', 'missing', lambda values: next(iter(values)))
+
+
+def test_a_function_may_refuse_with_a_frozen_exception(db, node):
+    @dataclasses.dataclass(frozen=True)
+    class SoldOut(Exception):
+        pass
+
+    def refuse(_):
+        raise SoldOut
+
+    async def awaited(call):
+        async with shoal.AsyncClient(node.address, timeout_ms=20_000) as tasks:
+            with pytest.raises(SoldOut):
+                await call(tasks)
+
+    for call in (lambda it: it.update('b', 'k', refuse), lambda it: it.registers.modify('b', 'k', refuse),
+                 lambda it: it.transact([('b', 'k')], refuse)):
+        with pytest.raises(SoldOut):
+            call(db)
+        asyncio.run(awaited(call))
+    db.registers.put('b', 'k', 'no longer refused')
 
 
 def test_a_section_names_an_expiry_only_for_plain_keys(db, node):

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the calls share that change values with a user's function: `update`, `modify` and `transact`."""
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable
 from contextvars import ContextVar
 
 from ._errors import error_of
@@ -30,16 +29,20 @@ def choose_expiry(call: str, key: bytes, options: Options, exists: bool, expires
     return {}
 
 
-@contextmanager
-def running_on(client: object, names: Iterable[tuple[bytes, bytes]]) -> Iterator[None]:
+class RunningOn:
     """Surrounds a function that gets these registers. A task that the function starts inherits the mark, and
-    may outlive the function. So the mark is emptied at the end, which a reset would not do for that task."""
-    mark = [(client, *name) for name in names]
-    _RUNNING.set((*filter(None, _RUNNING.get()), mark))
-    try:
-        yield
-    finally:
-        mark.clear()
+    may outlive the function. So the mark is emptied at the end, which a reset would not do for that task.
+
+    It is a class because `@contextmanager` assigns to a passing exception, and a frozen one forbids that."""
+
+    def __init__(self, client: object, names: Iterable[tuple[bytes, bytes]]) -> None:
+        self._mark = [(client, *name) for name in names]
+
+    def __enter__(self) -> None:
+        _RUNNING.set((*filter(None, _RUNNING.get()), self._mark))
+
+    def __exit__(self, *_: object) -> None:
+        self._mark.clear()
 
 
 def refuse_own_write(client: object, writes: Callable[[bytes, bytes], bool]) -> None:

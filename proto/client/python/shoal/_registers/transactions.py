@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from .._base import BaseClient
 from .._errors import Conflict, ShoalError, error_of
-from .._functions import choose_expiry, refuse_own_write, running_on
+from .._functions import RunningOn, choose_expiry, refuse_own_write
 from .._options import Options, check_options
 from .._steps import Returned, Steps
 from .._system import new_request_id, now
@@ -131,7 +131,7 @@ def transact(client: BaseClient, names: Iterable[RegisterName], plan: Callable[.
     while True:
         begun = now()
         seen = yield from _read(client, reads, time_left())
-        with running_on(client, [(read.bucket, read.key) for read in reads]):  # A plan may be a generator.
+        with RunningOn(client, [(read.bucket, read.key) for read in reads]):  # A plan may be a generator.
             ops = to_ops((yield Returned(plan(*(each.value for each in seen)))), 'the plan must return')
         if not ops or (yield from _commit_unless_changed(client, ops, reads, seen, options, time_left())):
             return

@@ -3,7 +3,7 @@
 import contextlib
 import hashlib
 import pickle
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
@@ -20,6 +20,23 @@ _KEY_BYTES_MAX, _VALUE_BYTES_MAX = 1024, 8 << 20
 class NotAnInteger(BadRequest, ValueError, TypeError):
     """The value or the sum of `incr` is not a 64-bit integer. Other backends raise ValueError or TypeError
     for that."""
+
+
+class _OutageAsMiss:
+    """It is a class because `@contextmanager` assigns to a passing exception, and a frozen one forbids that.
+    The user's code may raise one while it makes a key or pickles a value."""
+
+    def __init__(self, is_wanted: bool) -> None:
+        self._is_wanted = is_wanted
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> bool:
+        is_miss = self._is_wanted and isinstance(error, (Unavailable, Timeout, Overloaded))
+        if is_miss:
+            log.warning('the cache ignores an outage: %s', error)
+        return is_miss
 
 
 def _dumps(value: object) -> bytes:
@@ -49,33 +66,32 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
             raise ImproperlyConfigured(f'the cache and the sessions cannot share the bucket {bucket!r}, '
                                        'because cache.clear() would end all sessions')
         self._registers = connect(location, client_options(options), bucket)
-        ignores = to_flag(IGNORE_OUTAGES, options.get(IGNORE_OUTAGES))
-        self._ignored = (Unavailable, Timeout, Overloaded) if ignores else ()
+        self._outage_as_miss = _OutageAsMiss(to_flag(IGNORE_OUTAGES, options.get(IGNORE_OUTAGES)))
 
     def get(self, key: object, default: Any = None, version: int | None = None) -> Any:
         """Returns the cached value, or `default` if there is none."""
         data = None
-        with self._outage_as_miss():
+        with self._outage_as_miss:
             data = self._registers.get(self._key(key, version)).value
         return default if data is None else _loads(data)
 
     def get_many(self, keys: Iterable[object], version: int | None = None) -> dict[object, Any]:
         """Reads the keys in batches, and returns a dict of those that are cached."""
         keys, seen = list(keys), []
-        with self._outage_as_miss():
+        with self._outage_as_miss:
             seen = self._registers.get_many([self._key(key, version) for key in keys])
         return {key: _loads(each.value) for key, each in zip(keys, seen) if each.value is not None}
 
     def has_key(self, key: object, version: int | None = None) -> bool:
         """Returns whether the key is cached and has not expired."""
-        with self._outage_as_miss():
+        with self._outage_as_miss:
             return self._registers.get(self._key(key, version)).version > 0
         return False
 
     def set(self, key: object, value: object, timeout: Any = DEFAULT_TIMEOUT,
             version: int | None = None) -> None:
         """Caches a value for `timeout` seconds. One that is too large only removes the older entry."""
-        with self._outage_as_miss():
+        with self._outage_as_miss:
             self._set(self._key(key, version), value, timeout)
 
     def set_many(self, data: Mapping[object, object], timeout: Any = DEFAULT_TIMEOUT,
@@ -83,7 +99,7 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
         """Caches the values in batches, and returns the keys that were not stored."""
         names = {key: self._key(key, version) for key in data}
         failed, ttl = dict(names), self._ttl_ms(timeout)
-        with self._outage_as_miss():
+        with self._outage_as_miss:
             if ttl is None:
                 self._delete_all(names.values())
                 return []
@@ -97,7 +113,7 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
             version: int | None = None) -> bool:
         """Atomically caches a value unless the key has one, and returns whether it did."""
         name = self._key(key, version)
-        with self._outage_as_miss(), contextlib.suppress(Conflict):
+        with self._outage_as_miss, contextlib.suppress(Conflict):
             if (ttl := self._ttl_ms(timeout)) is None:
                 return not self._registers.get(name).version
             return self._put(name, value, ttl_ms=ttl, if_absent=True)
@@ -107,26 +123,26 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
         """Makes an entry expire in `timeout` seconds, and returns whether it was there."""
         if (ttl := self._ttl_ms(timeout)) is None:
             return self.delete(key, version)
-        with self._outage_as_miss(), contextlib.suppress(Conflict):
+        with self._outage_as_miss, contextlib.suppress(Conflict):
             self._registers.touch(self._key(key, version), ttl_ms=ttl)
             return True
         return False
 
     def delete(self, key: object, version: int | None = None) -> bool:
         """Removes an entry, and returns whether it was there."""
-        with self._outage_as_miss():
+        with self._outage_as_miss:
             return self._delete(self._key(key, version))
         return False
 
     def delete_many(self, keys: Iterable[object], version: int | None = None) -> None:
         """Removes entries in batches. A missing one is no error."""
-        with self._outage_as_miss():
+        with self._outage_as_miss:
             self._delete_all(self._key(key, version) for key in keys)
 
     def incr(self, key: object, delta: int = 1, version: int | None = None) -> int:
         """Atomically adds `delta`, keeps the expiry, and returns the sum. Raises `ValueError` if the key is
         missing, and `NotAnInteger` if it holds something else."""
-        with self._outage_as_miss(), contextlib.suppress(Conflict):
+        with self._outage_as_miss, contextlib.suppress(Conflict):
             try:
                 return self._registers.add(self._key(key, version), delta, if_exists=True).value
             except BadRequest as error:
@@ -145,13 +161,6 @@ class ShoalCache(BaseCache):  # type: ignore[misc]
     aget_or_set, ahas_key, aincr, aset = map(in_thread, ['get_or_set', 'has_key', 'incr', 'set'])
     aset_many, atouch = map(in_thread, ['set_many', 'touch'])
     adecr_version, aincr_version = map(in_thread, ['decr_version', 'incr_version'])
-
-    @contextlib.contextmanager
-    def _outage_as_miss(self) -> Iterator[None]:
-        try:
-            yield
-        except self._ignored as error:
-            log.warning('the cache ignores an outage: %s', error)
 
     def _set(self, name: bytes, value: object, timeout: Any) -> bool:
         """An entry that is not stored still replaces the older one."""
