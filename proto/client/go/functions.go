@@ -28,8 +28,8 @@ func (o *options) chooseExpiry(call string, exists, expires bool) *Error {
 	case o.has(optTTL):
 		o.remove(optKeepTTL)
 	case expires:
-		return badRequest("the value expires, and %s would remove its expiry; pass KeepTTL() to keep it, TTL(0) "+
-			"to remove it, or a new TTL", call)
+		return badRequest("the value expires, so tell %s what becomes of that expiry: pass KeepTTL() to keep it, "+
+			"TTL(0) to remove it, or a new TTL", call)
 	}
 	return nil
 }

@@ -125,15 +125,16 @@ func (op Op) ifVersion(version uint64) Op {
 }
 
 // withExpiry returns the op as Transact sends it, whose options o are. The expiry that a put names itself wins
-// over that of the call, and that wins over the TTL of its Registers.
-func (op Op) withExpiry(o options, mayExist, expires bool) (Op, *Error) {
+// over that of the call, and that wins over the TTL of its Registers. The error advises the op's option, because
+// that of the call also holds for its other named registers.
+func (op Op) withExpiry(o options, seen Register) (Op, *Error) {
 	if !op.puts || op.given&ofExpiry != 0 {
 		return op, nil
 	}
 	if op.expiry.set != 0 {
 		o.putDefault(optTTL, op.expiry.ttlMS)
 	}
-	err := o.chooseExpiry("Transact", mayExist, expires)
+	err := o.chooseExpiry("OpPut", seen.Version != 0, !seen.Expires.IsZero())
 	op.expiry = o.expiry()
 	return op, err
 }

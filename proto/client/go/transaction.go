@@ -67,9 +67,9 @@ func (c *Client) Snapshot(ctx context.Context, names []Name, opts ...Option) ([]
 // does, and [ConflictIndex] refers to the ops that plan has returned. But the named registers are tested first,
 // so a failed bound of one of them is reported even if an earlier op would fail too.
 //
-// Transact also takes [TTL] and [KeepTTL], for each [OpPut] that has neither. If such an op would replace a
-// named register that expires, and its Registers have no TTL either, Transact fails with [ErrBadRequest]. So
-// does a write that plan itself makes to a named register, in its own goroutine.
+// Transact also takes [TTL] and [KeepTTL], but only for the named registers whose [OpPut] has neither. If such
+// a register expires, and neither Transact nor the op's Registers name an expiry, Transact fails with
+// [ErrBadRequest]. So does a write that plan itself makes to a named register, in its own goroutine.
 //
 // If plan returns no ops, Transact succeeds and changes nothing. An error of plan ends the call, and is
 // returned as it is; no round has written anything then. plan never runs again after a commit that may
@@ -247,7 +247,7 @@ func (whole *request) commitIfUnchanged(ops, reads []Op, seen []Register) (outda
 				return false, badRequest("Transact has read its register and gives it a condition, so it may "+
 					"have none").ofItem("op", at)
 			}
-			if op, err = op.withExpiry(whole.options, seen[i].Version != 0, !seen[i].Expires.IsZero()); err != nil {
+			if op, err = op.withExpiry(whole.options, seen[i]); err != nil {
 				return false, err.ofItem("op", at)
 			}
 			delete(places, op.register())
@@ -256,8 +256,7 @@ func (whole *request) commitIfUnchanged(ops, reads []Op, seen []Register) (outda
 	}
 	for i := range ops {
 		if _, unread := places[ops[i].register()]; unread {
-			op, _ := ops[i].withExpiry(whole.options, true, false) // Only a known expiry is a reason to fail.
-			sent, origins = append(sent, op), append(origins, i)
+			sent, origins = append(sent, ops[i]), append(origins, i)
 		}
 	}
 	err = whole.commit(sent)

@@ -949,7 +949,7 @@ export class Client {
    * may be async. **It may run several times,** and only its last result counts. To change nothing, return `[]` or throw.
    * The ops may name further registers, and only those may have a condition. A write that the plan makes itself to a
    * register in `names` is refused.
-   * @param options - Their `ttlMs` and `keepTtl` are for each `op.put` that names no expiry.
+   * @param options - Their `ttlMs` and `keepTtl` are only for the registers in `names` whose `op.put` names no expiry.
    * @throws {@link BadRequest} if an `op.put` would replace a register in `names` that expires, and neither the op, its
    * handle nor this call names an expiry.
    * @throws {@link Conflict} if the snapshot was still current, but a condition or bound of your ops does not hold. The

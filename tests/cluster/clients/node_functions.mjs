@@ -30,10 +30,14 @@ async function expiryOfRegisters() {
   await plain.put('k', 'old', { ttlMs: HOUR_MS });
   await transact(lasting, 'k', never, keep);
   equal(await left('k'), 1);
-  await plain.put('lasts', 'old');
-  await db.transact([], () => ['k', 'lasts'].map((key) => op.put(lasting, key, 'new')), keep);
   await transact(lasting, 'new', {}, keep);
-  equal(await Promise.all(['k', 'lasts', 'new'].map(left)), [1, 0, 0]);
+  equal(await left('new'), 0);
+  for (const [number, options] of [keep, never, { ttlMs: 3 * HOUR_MS }].entries()) {
+    const [code, order] = [`code ${number}`, `order ${number}`];
+    await db.transact([], () => [op.put(lasting, code, 'new'), op.put(plain, order, 'new')], options);
+    equal([await left(code), await left(order)], [2, 0]);
+  }
+  await rejects(transact(plain, 'code 0'), { message: /tell the op.put of "code 0"/ });
 }
 
 async function expiryOfPlainKeys() {

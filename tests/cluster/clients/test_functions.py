@@ -62,10 +62,14 @@ def test_a_changed_register_gets_the_expiry_that_is_named_nearest_to_it(db):
     assert left('k') == 1
     transact(lasting, 'k', never, **keep)
     assert left('k') == 0
-    plain.put('unread', 'old', ttl_ms=HOUR_MS)
-    db.transact([], lambda: [op.put(lasting, key, 'new') for key in ('k', 'unread')], **keep)
     transact(lasting, 'absent', keep)
-    assert [left(key) for key in ('k', 'unread', 'absent')] == [0, 1, 0]
+    assert left('absent') == 0
+    for number, options in enumerate([keep, never, {'ttl_ms': 3 * HOUR_MS}]):
+        code, order = f'code {number}', f'order {number}'
+        db.transact([], lambda: [op.put(lasting, code, 'new'), op.put(plain, order, 'new')], **options)
+        assert (left(code), left(order)) == (2, 0), options
+    with pytest.raises(shoal.BadRequest, match="'code 0' expires, so tell op.put"):
+        transact(plain, 'code 0', {})
 
 
 def test_an_update_keeps_the_longest_expiry_of_the_siblings(db, node):

@@ -3,6 +3,7 @@
 package tests
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -40,9 +41,15 @@ func TestAChangedRegisterGetsTheExpiryThatIsNamed(t *testing.T) {
 			same(t, [2]int{hours("present"), hours("absent")}, expected)
 		}
 	}
-	must(g.Put(ctx, "unread", value, shoal.TTL(time.Hour)))
-	check(db.Transact(ctx, nil, planning(shoal.OpPut(g, "unread", value)), shoal.KeepTTL(), patient))
-	same(t, hours("unread"), 1)
+	plain := db.Registers(t.Name(), patient)
+	for code, option := range map[string]shoal.Option{"a": shoal.KeepTTL(), "b": shoal.TTL(0), "c": shoal.TTL(time.Hour)} {
+		unread := planning(shoal.OpPut(g, code, value), shoal.OpPut(plain, "order", value))
+		check(db.Transact(ctx, nil, unread, option, patient))
+		same(t, [2]int{hours(code), hours("order")}, [2]int{2, 0})
+	}
+	err := db.Transact(ctx, []shoal.Name{g.Named("a")}, planning(shoal.OpPut(plain, "a", value)), patient)
+	is(t, err, shoal.ErrBadRequest)
+	same(t, strings.Contains(err.Error(), "op 0: the value expires, so tell OpPut"), true)
 }
 
 func TestUpdateKeepsAnExpiryOnlyIfAllSiblingsHaveOne(t *testing.T) {

@@ -24,8 +24,8 @@ export function chooseExpiry(call, { keep_ttl: keepTtl, ttl_ms: ttlMs }, exists,
   if (keepTtl && (exists || ttlMs === undefined)) return { keep_ttl: true };
   if (ttlMs !== undefined) return { ttl_ms: ttlMs };
   if (!expires) return {};
-  throw errorOf('bad_request', `the value expires, and ${call} would remove its expiry; pass keepTtl: true to keep it, ` +
-    'ttlMs: 0 to remove it, or a new ttlMs');
+  throw errorOf('bad_request', `the value expires, so tell ${call} what becomes of that expiry: ` +
+    'pass keepTtl: true to keep it, ttlMs: 0 to remove it, or a new ttlMs');
 }
 
 /**

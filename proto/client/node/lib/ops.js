@@ -59,13 +59,15 @@ export class Op {
   }
 
   /**
-   * The expiry that a put names itself wins over that of `transact`, and that wins over the handle's.
-   * @param {Options} options of `transact` @param {Register<unknown>} [seen] without it, the register may exist
+   * The expiry that a put names itself wins over that of `transact`, and that wins over the handle's. The error
+   * advises the op's option, because that of the call also holds for its other registers.
+   * @param {Options} options of `transact` @param {Register<unknown>} seen
    */
   withExpiry(options, seen) {
     if (!('put' in this.#fields) || this.#namesExpiry) return this;
     const { ttl_ms, ...fields } = this.#fields;
-    const expiry = chooseExpiry('transact', { ttl_ms, ...options }, seen?.version !== 0, Boolean(seen?.expiresMs));
+    const call = `the op.put of ${JSON.stringify(String(this.key))}`;
+    const expiry = chooseExpiry(call, { ttl_ms, ...options }, seen.version !== 0, Boolean(seen.expiresMs));
     return new Op(this.bucket, this.key, { ...fields, ...expiry }, this.#handle);
   }
 }

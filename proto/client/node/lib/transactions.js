@@ -72,7 +72,7 @@ function guard(ops, reads, seen, expiry) {
     places.delete(read.name);
     return { place, op: op.with({ if_match: seen[index].version }) };
   });
-  return [...guarded, ...places.values().map((place) => ({ place, op: ops[place].withExpiry(expiry) }))];
+  return [...guarded, ...places.values().map((place) => ({ place, op: ops[place] }))];
 }
 
 export class Transactions {

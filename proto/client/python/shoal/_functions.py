@@ -24,8 +24,8 @@ def choose_expiry(call: str, key: bytes, options: Options, exists: bool, expires
     if 'ttl_ms' in options:
         return {'ttl_ms': options['ttl_ms']}
     if expires:
-        raise error_of('bad_request', f'the value of {key!r} expires, and {call} would remove its expiry; '
-                       'pass keep_ttl=True to keep it, ttl_ms=0 to remove it, or a new ttl_ms')
+        raise error_of('bad_request', f'the value of {key!r} expires, so tell {call} what becomes of that '
+                       'expiry: pass keep_ttl=True to keep it, ttl_ms=0 to remove it, or a new ttl_ms')
     return {}
 
 

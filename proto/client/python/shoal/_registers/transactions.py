@@ -69,14 +69,13 @@ def commit(client: BaseClient, given_ops: Iterable[Op], given: Given) -> Steps[N
         raise
 
 
-def _with_expiry(op: Op, options: Options, seen: DecodedRegister | None) -> Op:
-    """The expiry that a put names itself wins over that of the call, and that wins over the handle's. A
-    register that was not read may exist, so it may have an expiry to keep."""
+def _with_expiry(op: Op, options: Options, seen: DecodedRegister) -> Op:
+    """The expiry that a put names itself wins over that of the call, and that wins over the handle's. The
+    error advises the op's option, because that of the call also holds for its other registers."""
     if 'put' not in op._fields or op._names_expiry:
         return op
-    exists, expires = (bool(seen.version), bool(seen.expires_ms)) if seen else (True, False)
     fields = {name: value for name, value in op._fields.items() if name != 'ttl_ms'}
-    expiry = choose_expiry('transact', op.key, op._fields | options, exists, expires)
+    expiry = choose_expiry('op.put', op.key, op._fields | options, bool(seen.version), bool(seen.expires_ms))
     return replace(op, _fields=fields | expiry)
 
 
@@ -92,7 +91,7 @@ def _guarded(ops: list[Op], reads: list[Op], seen: list[DecodedRegister],
             raise TypeError(f'op {place} of the plan may have no condition, because transact has read its '
                             'register; test the value in the plan instead')
         guarded.append((place, replace(op, _fields=op._fields | {'if_match': register.version})))
-    return [*guarded, *((place, _with_expiry(ops[place], expiry, None)) for place in places.values())]
+    return [*guarded, *((place, ops[place]) for place in places.values())]
 
 
 def _commit_unless_changed(client: BaseClient, ops: list[Op], reads: list[Op], seen: list[DecodedRegister],
