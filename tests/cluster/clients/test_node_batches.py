@@ -32,6 +32,21 @@ const { results } = await span.run('span', () => db.putMany('b', rows)).catch((e
 console.log(JSON.stringify([reports.sort(), results[2].bucket, String(results[2].key)]));
 """
 
+SAME_QUORUMS = """
+import { Client } from './lib/client.js';
+
+const [db, keys, outcomes] = [new Client(process.argv[1], { timeoutMs: 30000 }), ['a', 'b'], []];
+const quorums = { r: 1, pr: 1 };
+await db.putMany('b', keys.map((key) => [key, 'old']));
+for (const without of [undefined, ...keys]) {
+  const seen = await db.getMany('b', keys, quorums);
+  const rows = keys.map((key, at) => key === without ? [key, 'new'] : [key, 'new', seen[at].context]);
+  const results = await db.putMany('b', rows, quorums).catch((error) => error.results);
+  outcomes.push(results.map((each) => each.code ?? each.siblings));
+}
+console.log(JSON.stringify(outcomes));
+"""
+
 UNDER_WAY = """
 import { Client } from './lib/client.js';
 import { Connection } from './lib/connection.js';
@@ -102,6 +117,12 @@ def test_a_key_may_apply_if_an_earlier_attempt_of_its_batch_may(cluster, patient
             proxy.faults = types.SimpleNamespace(get=lambda method: faults.pop(method, None))
             proxy.failing = {b'k': LATE}
             assert fails('Timeout', 'late', db.put_many, 'b', [('k', 'v')]).may_apply == may_apply
+
+
+def test_a_put_with_a_context_ignores_the_options_of_a_read(cluster, patient_clients):
+    node, = cluster.start('a')
+    printed = execute(CLIENTS / 'node', 'node', '--input-type=module', '-e', SAME_QUORUMS, node.address)
+    assert json.loads(printed) == [[1, 1], ['bad_request', 1], [1, 'bad_request']]
 
 
 def test_the_hook_hears_once_of_each_key(cluster):

@@ -45,7 +45,7 @@ export class Batch {
     this.#request = slice.lead.part(first.key, { ...this.#options });
     this.turn = turn;
     this.isBulk = slice.call.size >= BULK_KEYS;
-    /** If the method may read first, this holds for all of its keys or for none. */
+    /** This holds for all of its keys or for none. */
     this.hasContexts = 'context' in first.own;
   }
 

@@ -62,7 +62,7 @@ export class Slice {
 
   /** The options of the batch in which the row goes. With a context, nothing is read. @param {Row} row */
   optionsOf(row) {
-    return this.call.readsFirst && 'context' in row.own ? splitOptions(this.call.options)[1] : this.call.options;
+    return 'context' in row.own ? splitOptions(this.call.options)[1] : this.call.options;
   }
 
   /** @param {Row} row @param {Request} request the one that has its result @param {unknown} result */
@@ -105,7 +105,7 @@ export class Slice {
 
   /** @param {Row[]} rows */
   #divide(rows) {
-    const { method, readsFirst } = this.call;
+    const { method } = this.call;
     const { turn, routeOf } = this.lead.routes(this.call, rows.length);
     /** The batch that is being filled, by its route. @type {Map<string, Batch>} */
     const filling = new Map();
@@ -114,7 +114,7 @@ export class Slice {
         this.sendAlone(row);
         continue;
       }
-      const name = readsFirst && 'context' in row.own ? `${routeOf(row.key)} with contexts` : routeOf(row.key);
+      const name = 'context' in row.own ? `${routeOf(row.key)} with contexts` : routeOf(row.key);
       let batch = filling.get(name);
       if (!batch) filling.set(name, batch = new Batch(this, row, turn));
       batch.add(row);
