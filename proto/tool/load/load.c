@@ -59,7 +59,7 @@ struct load {
     struct patience patience;
     struct key_set keys;                        /* the keys that were stored */
     uint64_t stored, replaced, failed, skipped; /* Each row is counted in one of these. */
-    struct warning repeated, uncertain, undivided, quoted, unreadable, totals, siblings;
+    struct warning repeated, uncertain, undivided, unreadable, totals, siblings;
     struct warning short_rows;
     uint64_t failing_us; /* Since when all puts have failed, or 0 if the last one succeeded. */
     bool impatient;      /* a put was repeated in vain, so no more are repeated */
@@ -151,8 +151,6 @@ static bool read_batch(struct load *load)
     clear_batch(load);
     while (load->batch_count < BATCH_ROWS_MAX && size < BATCH_SIZE_MAX && !interrupted() &&
            (row = rows_next(&load->rows))) {
-        if (row->quoted)
-            warn(&load->quoted, row->line);
         if (row->problem[0]) {
             if (++load->skipped <= ERRORS_SHOWN)
                 (void)fprintf(stderr, "shoal: line %" PRIu64 " is skipped: %s\n", row->line,
@@ -453,9 +451,6 @@ static void report(const struct load *load, bool complete)
     print_warning(&load->undivided, "rows without the delimiter, each its own key");
     print_warning(&load->short_rows,
                   "warning: rows with fewer cells than the header, whose last columns are null");
-    print_warning(&load->quoted,
-                  "warning: without --format csv, quotes are text, so keys may be wrong; "
-                  "rows with quoted fields");
     print_warning(&load->unreadable, "keys that are not printable UTF-8, stored unconverted");
     print_warning(&load->totals, "rows that look like totals, stored like the others");
     print_warning(&load->siblings, "keys that have siblings now");

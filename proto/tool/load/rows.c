@@ -9,6 +9,7 @@
 #include <csv.h>
 #include <ctype.h>
 #include <inttypes.h>
+#include <limits.h>
 
 static void fail(struct rows *rows, const char *why)
 {
@@ -49,46 +50,37 @@ static void take_field(struct rows *rows, struct bytes field)
         row_shape_add(&row->shape, row->columns, line_trim(field));
     if (rows->in_header && dialect->key_name)
         match_column(dialect, line_trim(field), row->columns);
+    if (row->columns <= dialect->column && field.size > 0 && field.data[field.size - 1] == '\\')
+        row->may_escape = true;
     if (row->columns == dialect->column)
         buffer_append(&row->key, field.data, field.size);
     if (dialect->as_json)
         cells_add(&row->cells, field);
 }
 
-/* A quote behind a backslash is not counted, because some programs escape it so. */
-static bool leaves_quote_open(struct bytes cell)
+/* Returns the cell that begins at `*at`, if quotes are text, and moves `*at` behind its delimiter.
+ * It drops the spaces around the cell, as the CSV parser does where there are no quotes. */
+static struct bytes next_plain_cell(struct bytes line, char delimiter, size_t *at)
 {
-    bool open = false;
+    const uint8_t *found = memchr(line.data + *at, delimiter, line.size - *at);
+    size_t start = *at, end = found ? (size_t)(found - line.data) : line.size;
 
-    for (size_t i = 0; i < cell.size; i++)
-        open ^= cell.data[i] == '"' && (i == 0 || cell.data[i - 1] != '\\');
-    return open;
-}
-
-/* Drops the spaces around a cell, as the CSV parser does where there are no quotes. */
-static void take_plain_field(struct rows *rows, struct bytes field)
-{
-    struct row *row = &rows->row;
-
-    while (field.size > 0 && isblank(field.data[field.size - 1]))
-        field.size--;
-    while (field.size > 0 && isblank(field.data[0]))
-        field = bytes_of(field.data + 1, field.size - 1);
-    take_field(rows, field);
-    if (field.size == 0 || field.data[0] != '"')
-        return;
-    row->opens_quote = true;
-    row->hides_key |= row->columns == rows->dialect.column ||
-                      (row->columns < rows->dialect.column && leaves_quote_open(field));
+    *at = end + 1;
+    while (start < end && isblank(line.data[end - 1]))
+        end--;
+    while (start < end && isblank(line.data[start]))
+        start++;
+    return bytes_of(line.data + start, end - start);
 }
 
 static void split_plain(struct rows *rows, struct bytes line)
 {
-    const uint8_t *at = line.data, *end = line.data + line.size, *found;
+    for (size_t at = 0; at <= line.size;) {
+        const struct bytes cell = next_plain_cell(line, rows->dialect.delimiter, &at);
 
-    for (; (found = memchr(at, rows->dialect.delimiter, (size_t)(end - at))); at = found + 1)
-        take_plain_field(rows, bytes_of(at, (size_t)(found - at)));
-    take_plain_field(rows, bytes_of(at, (size_t)(end - at)));
+        take_field(rows, cell);
+        rows->row.opens_quote |= bytes_begin_with_text(cell, "\"");
+    }
 }
 
 /* Counts the cells that the line has if its quotes are text. */
@@ -101,37 +93,68 @@ static unsigned long count_plain_cells(struct bytes line, char delimiter)
     return count;
 }
 
-/* Whether a field that begins within the first `size` bytes is quoted as in CSV. Its closing quote
- * may be on a later line. */
-static bool has_quoted_field(struct bytes line, size_t size, char delimiter)
+/* --- quotes that are read as text --- */
+
+/* Returns how many quotations are open behind the cell, if `open` were before it. A quote behind a
+ * backslash is escaped, and an inch mark opens nothing. */
+static size_t count_open_quotes(struct bytes cell, size_t open)
 {
-    bool begins = true, opened = false, inside = false;
+    for (size_t i = 0; i < cell.size; i++) {
+        const uint8_t before = i > 0 ? cell.data[i - 1] : 0;
+        const bool is_last = i + 1 == cell.size;
 
-    for (size_t i = 0; i < line.size && (i < size || opened); i++) {
-        const char character = (char)line.data[i];
-
-        if (character == '"' && (begins || opened)) {
-            opened = true;
-            inside = !inside;
-        } else if (!inside && (character != ' ' || delimiter == ' ')) {
-            begins = character == delimiter;
-            if (opened && begins)
-                return true;
-            opened = false;
-        }
+        if (cell.data[i] != '"' || before == '\\')
+            continue;
+        if (open == 0)
+            open = i == 0 || !(isdigit(before) || is_last);
+        else if (isblank(before) && !is_last && !isblank(cell.data[i + 1]))
+            open++;
+        else
+            open--;
     }
-    return opened;
+    return open;
 }
 
-/* The first delimiter may itself lie in a quoted field of CSV or TSV. */
-static bool seems_quoted(struct bytes line, char delimiter)
+/* Whether the row would have another key, or further lines, if its writer meant its quotes to
+ * enclose text. That is so if they may enclose the key's cell, a delimiter up to the one behind the
+ * cell `key`, or the line's end. With a `key` of 0, only the last counts.
+ * It also corrects the row's `used`, so that it does not count what quotes enclose. */
+static bool quotes_leave_doubt(struct rows *rows, struct bytes line, unsigned long key)
 {
-    const uint8_t *first = memchr(line.data, delimiter, line.size);
-    const size_t size = first ? (size_t)(first - line.data) : 0;
+    bool quoted = false; /* the field has begun with a quote */
+    bool may_go_on = false, doubt = false;
+    unsigned long fields = 0;
+    size_t open = 0;
 
-    return memchr(line.data, '"', line.size) &&
-           (has_quoted_field(line, line.size, delimiter) || has_quoted_field(line, size, ',') ||
-            has_quoted_field(line, size, '\t'));
+    for (size_t at = 0, column = 1; at <= line.size; column++) {
+        const struct bytes cell = next_plain_cell(line, rows->dialect.delimiter, &at);
+
+        if (open == 0) {
+            quoted = bytes_begin_with_text(cell, "\"");
+            fields++;
+        }
+        if (cell.size == 0)
+            continue;
+        rows->row.used = fields;
+        doubt |= may_go_on && !quoted && memchr(cell.data, '"', cell.size);
+        open = count_open_quotes(cell, open);
+        if (column <= key) {
+            doubt |= quoted && (open > 0 || (column == key && cell.data[cell.size - 1] == '"'));
+            may_go_on |= quoted || open > 0;
+        }
+    }
+    return doubt || (quoted && open > 0);
+}
+
+/* If nobody has named the format, nobody has said that quotes are text. */
+static void split_lines(struct rows *rows, struct bytes line)
+{
+    split_plain(rows, line);
+    if (rows->dialect.assumed && memchr(line.data, '"', line.size) &&
+        quotes_leave_doubt(rows, line, rows->dialect.column)) {
+        set_problem(&rows->row, "it seems to have a quoted field, so name the format: --format csv "
+                                "if quotes enclose fields, or --format lines if they are text");
+    }
 }
 
 /* --- CSV and TSV --- */
@@ -200,22 +223,23 @@ static void split_again(struct rows *rows, struct bytes line)
 }
 
 /* A misplaced quote, as in `nail,5" long`, comes from a program that does not quote its fields. So
- * it is treated as ordinary text. */
+ * it is treated as ordinary text. The key stands if the CSV parser has found it before that quote.
+ */
 static void take_unquoted(struct rows *rows, struct bytes line)
 {
     struct row *row = &rows->row;
-    const unsigned long key = rows->dialect.column;
+    const bool has_key = row->columns >= MAX(rows->dialect.column, 1) && !row->may_escape;
 
     row->empty = false;
-    if (row->columns == 0) {
+    if (has_key)
+        row->columns = count_plain_cells(line, rows->dialect.delimiter);
+    else
         split_again(rows, line);
-        row->hides_key |= rows->width && row->used > rows->width; /* a delimiter was text */
-    } else {
-        row->hides_key = row->columns < key; /* The quotes may enclose delimiters. */
-        row->used = row->columns = count_plain_cells(line, rows->dialect.delimiter);
+    if (quotes_leave_doubt(rows, line, has_key ? 0 : rows->dialect.column)) {
+        set_problem(
+            row,
+            explain_quote(&rows->dialect, "a misplaced quote hides the key or the row's end").text);
     }
-    if (key > 1 && row->hides_key)
-        set_problem(row, explain_quote(&rows->dialect, "a misplaced quote hides the key").text);
 }
 
 /* The same for --as-json, which needs all cells. If one of them begins with a quote, the program
@@ -223,7 +247,7 @@ static void take_unquoted(struct rows *rows, struct bytes line)
 static void take_unquoted_cells(struct rows *rows, struct bytes line)
 {
     split_again(rows, line);
-    if (rows->row.opens_quote)
+    if (rows->row.opens_quote || quotes_leave_doubt(rows, line, ULONG_MAX))
         set_problem(&rows->row, explain_quote(&rows->dialect, "a quote is misplaced").text);
 }
 
@@ -257,9 +281,18 @@ static void split_csv(struct rows *rows, struct bytes line)
     csv_free(&csv.parser);
 }
 
+/* Whether the row's first quote follows a delimiter and a space, as in `1, "big`. */
+static bool has_spaced_cells(struct bytes text, char delimiter)
+{
+    const uint8_t *quote = memchr(text.data, '"', text.size);
+
+    return quote && quote - text.data >= 2 && quote[-1] == ' ' && quote[-2] == (uint8_t)delimiter;
+}
+
 /* Counts the cells that the line seems to have if its quotes are text. A comma or the like is
- * punctuation if a space follows it, or if it ends a line that has no other cells. */
-static unsigned long count_likely_cells(struct bytes line, char delimiter)
+ * punctuation if it ends a line that has no other cells, or if a space follows it, unless the cells
+ * are `spaced`. */
+static unsigned long count_likely_cells(struct bytes line, char delimiter, bool spaced)
 {
     unsigned long count = 1;
 
@@ -267,7 +300,7 @@ static unsigned long count_likely_cells(struct bytes line, char delimiter)
         return count_plain_cells(line, delimiter);
     for (size_t i = 0; i < line.size; i++) {
         if (line.data[i] == (uint8_t)delimiter)
-            count += i + 1 < line.size ? line.data[i + 1] != ' ' : count > 1;
+            count += i + 1 < line.size ? spaced || line.data[i + 1] != ' ' : count > 1;
     }
     return count;
 }
@@ -280,6 +313,7 @@ static bool swallows_rows(const struct rows *rows)
 {
     const char delimiter = rows->dialect.delimiter;
     struct bytes rest = buffer_bytes(&rows->row.text);
+    const bool spaced = has_spaced_cells(rest, delimiter);
     const struct bytes line = text_file_next_line(&rest);
     unsigned long first, width = rows->width, further = 0, whole = 0;
 
@@ -287,12 +321,12 @@ static bool swallows_rows(const struct rows *rows)
         return false;
     if (delimiter == '\t' && rows->row.tab_below)
         return true;
-    first = count_likely_cells(line, delimiter);
+    first = count_likely_cells(line, delimiter, spaced);
     if (!width)
         width = first > 1 && !rows->in_header ? first : rows->row.columns;
     while (rest.size > 0) {
         const struct bytes next = text_file_next_line(&rest);
-        const unsigned long cells = count_likely_cells(next, delimiter);
+        const unsigned long cells = count_likely_cells(next, delimiter, spaced);
 
         if (line_trim(next).size == 0)
             continue;
@@ -317,7 +351,8 @@ static bool check_quotes(struct rows *rows)
     return false;
 }
 
-/* Finds swallowed rows, and a last row that was cut off. Returns false if the load must stop. */
+/* Finds swallowed rows, a last row that was cut off, and cells that may have moved away from their
+ * names. Returns false if the load must stop. */
 static bool check_table_row(struct rows *rows)
 {
     struct row *row = &rows->row;
@@ -329,6 +364,12 @@ static bool check_table_row(struct rows *rows)
                        "the file seems cut off, because its last row has %lu of %lu cells and no "
                        "line end; if the row is whole, end it with one",
                        row->columns, rows->width);
+    }
+    if (rows->dialect.key_name && rows->dialect.column > 1 && !rows->dialect.as_json &&
+        row->used > rows->header_columns) {
+        set_problem(row, "it has more cells than the header, so its key may have moved; quote "
+                         "cells that contain the delimiter, or if they all lie behind the key, "
+                         "give --header and the number of its column");
     }
     if (!rows->dialect.header && row->line >= rows->table_line)
         rows->width = rows->width ? MIN(rows->width, row->columns) : row->columns;
@@ -443,7 +484,7 @@ static bool read_row(struct rows *rows)
         else if (format == FORMAT_CSV || format == FORMAT_TSV)
             split_csv(rows, line);
         else
-            split_plain(rows, line);
+            split_lines(rows, line);
     } while (row->empty);
     return !rows_error(rows);
 }
@@ -497,6 +538,7 @@ static bool read_header(struct rows *rows)
     if (!check_quotes(rows))
         return false;
     rows->width = rows->row.used;
+    rows->header_columns = rows->row.columns;
     if (rows->row.columns > 1)
         buffer_append(&rows->header, rows->row.text.data, rows->row.text.size);
     return true;
@@ -634,8 +676,6 @@ const struct row *rows_next(struct rows *rows)
     row->value = buffer_bytes(&row->text);
     if (rows->dialect.as_json && !row->problem[0] && !make_document(rows))
         return NULL;
-    row->quoted =
-        rows->dialect.assumed && seems_quoted(buffer_bytes(&row->text), rows->dialect.delimiter);
     if (row->key.size == 0)
         set_problem(row, rows->dialect.column == 1 ? "the first field, its key, is empty"
                                                    : "its key is missing or empty");

@@ -21,8 +21,7 @@ struct row {
     bool empty;
     bool tab_below;   /* a field has a line break, and a tab behind that */
     bool opens_quote; /* a cell begins with a quote which was read as text */
-    bool hides_key;   /* that cell is the key, or lies before it and leaves the quote open */
-    bool quoted;      /* it seems to have a quoted field, which an assumed format reads as text */
+    bool may_escape;  /* a cell up to the key ends with a backslash, which may escape its quote */
     char problem[DIALECT_ERROR_SIZE]; /* why the row cannot be stored, or "" */
 };
 
@@ -35,8 +34,9 @@ struct rows {
     struct buffer document; /* the object of the current row */
     bool in_header;
     struct titles titles;
-    uint64_t table_line;  /* The line number of the first row below the titles. */
-    struct buffer header; /* the text of the header row */
+    uint64_t table_line;          /* The line number of the first row below the titles. */
+    struct buffer header;         /* the text of the header row */
+    unsigned long header_columns; /* its cells, also those without a name */
     /* The cells of a whole row: as many as the header names, or else as the narrowest row so far
      * has. It is 0 while that is unknown. */
     unsigned long width;

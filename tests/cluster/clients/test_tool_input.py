@@ -100,6 +100,7 @@ def test_stray_quotes_that_swallow_rows_stop_the_load(cluster):
             assert load.keys() == keys, table
     assert 'line 1: quotes join' in load('a.csv', 'a,x,"1\nb,y",2\n', code=2).stderr
     for name, table in (('a.csv', 'id,text\na,"Best\nb,late, and cold\nc,fine, really\nd,12"\n'),
+                        ('a.csv', 'id, text\na, "big\nb, middle\nc, 12"\nd, end\n'),
                         ('a.tsv', 'id\ttext\tnote\na\t"Best\nb\tlate\nc\tfine\nd\t12"\n'),
                         ('a.tsv', 'id\ttext\tnote\na\t"Best\nb\t12"\tn\n')):
         said = load(name, table, '--as-json', code=2).stderr
@@ -245,7 +246,7 @@ def test_the_key_is_found_and_reported_in_every_format(cluster):
             ('a.csv', 'ID,id,Id\n', '5,ann,id', '--key id', 'ann', 'column 2'),
             ('a.csv', '', '"Doe, Jane"', '', 'Doe, Jane', 'the whole row'),
             ('a.tsv', '', '\t"x"\t"ann"', '--key 3', 'ann', r"column 3, delimited by '\t'"),
-            ('a.txt', '', '"ann\t1', r'--delimiter \t', '"ann', 'format lines'),
+            ('a.txt', '', '"ann\t1', r'--format lines --delimiter \t', '"ann', 'format lines'),
             ('a.txt', '', 'ann', '', 'ann', 'without the delimiter'),
             ('a.txt', '', 'a, b;c', '--format keys', 'a, b;c', 'the whole row'),
             ('a.jsonl', '', '{"n": 18446744073709551615, "id": 7}', '', '7', "member 'id'"),
@@ -305,14 +306,14 @@ def test_each_advice_of_load_leads_to_the_right_keys(cluster):
             ('a.csv', '"a,1\nb,x;2\nc,3\n', '', ['"a|b|c']),
             ('a.csv', 'a\n"b\nc\n', '--json', ['"b|a|c']),
             ('a.csv', 'id\na\n"b\n', '--header', ['"b|a']),
-            ('a.csv', '1,5" nail,a\n2,x;y,b\n', '--key 3 --json', ['a|b']),
+            ('a.csv', '1,x "y,a,z"\n2,x;y,b\n', '--key 3 --json', ['a|b']),
             ('a', 'a,1\n"b",x;2\nc,3\n', '', ['a|b|c', '"b",x;2|a,1|c,3', '"b"|a|c']),
             ('a', 'a\t1\nb\tx;2\nc\t3\n', '', ['a|b|c', 'a\t1|b\tx;2|c\t3', 'a|b|c']),
             ('a', 'a 1\nb 2\n', '', ['a|b', 'a 1|b 2']),
             ('a', '"a",1\nb,2\n', '--delimiter ;', ['a|b', '"a",1|b,2']),
             ('a.tsv', 'a,1\nb,2\n', '', ['a|b', 'a,1|b,2']),
             ('a', 'a,1\nb,x;2\nc,3\n', '--format lines --json', ['a|b|c']),
-            ('a', '"a;b";1\nc;2\n', '--json', ['a;b|c']),
+            ('a', '"a;b";1\nc;2\n', '--json', ['a;b|c', '"a|c']),
             ('a.csv', 'a,1;5\nb,2;5\n', '--json', ['a|b']),
             ('a.csv', 'id,n\na,1\n', '', ['a']),
             ('a.csv', 'Orders\nid,n\na,1\n', '--json', ['a']),
@@ -356,18 +357,22 @@ def test_each_advice_in_words_leads_to_the_right_keys(cluster):
         assert load.keys() == ['a', 'b'], advice
 
 
-def test_lines_keep_their_quotes_with_a_warning_unless_they_were_asked_for(cluster):
+def test_lines_keep_their_quotes_unless_these_may_change_the_key(cluster):
     load = Loader(cluster)
-    for name, content, flags, key, warns in (
-            ('a', 'a,b;1\nc,d;2\ne,f\n', '', 'a,b', False),
-            ('a', '# a,b\n' * 12000 + 'k;1\n' * 13000, '', 'k', False),
-            ('a.lines', 'a,b;1\nc,d\ne,f\n', '', 'c,d', False),
-            ('a', '1,"a;b"\n2,"c;d"\n', '', '1,"a', True),
-            ('a', 'k,1\n' * 20000 + '"a,b",1\n', '--delimiter ,', '"a', True),
-            ('a', '"a,b",1\n', '--delimiter , --format lines', '"a', False),
-            ('a', 'k,{"a":1,"b":2},5" long\n', '--delimiter ,', 'k', False)):
+    for name, content, flags, key in (
+            ('a', 'a,b;1\nc,d;2\ne,f\n', '', 'a,b'),
+            ('a', '# a,b\n' * 12000 + 'k;1\n' * 13000, '', 'k'),
+            ('a.lines', 'a,b;1\nc,d\ne,f\n', '', 'c,d'),
+            ('a', '"a,b",1\n', '--delimiter , --format lines', '"a'),
+            ('a', 'k,{"a":1,"b":2},5" long\n', '--delimiter ,', 'k'),
+            ('a', 'k;"a;b"\nl;{"css":"top:0;"}\n', '', 'l'),
+            ('a', 'n;id;m\n"x";k;"y;z"\n', '--key id', 'k')):
         done = load(name, content, '--keep-last', *flags.split())
-        assert load.get(key) and ('--format csv' in done.stderr) == warns, done
+        assert load.get(key) and '--format csv' not in done.stderr, done
+    for content, flags in (('"Smith; Ann";Oslo\n', ''), ('1,"a;b"\n', ''), ('"a";1\n', ''), ('k;"a\n', ''),
+                           ('"a;b";k\n', '--key 2'), ('"a,b",1\n', '--delimiter ,')):
+        said = load('a.txt', content, *flags.split(), code=2).stderr
+        assert re.search('line 1 is skipped.*--format csv', said) and not load.keys(), said
 
 
 def test_json_is_read_as_other_programs_write_it(cluster):

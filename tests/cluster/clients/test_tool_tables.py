@@ -149,7 +149,8 @@ def test_a_point_that_may_separate_thousands_is_warned_of(tables):
 
 def test_a_row_whose_cells_are_unclear_is_skipped(tables):
     for row, cause in [('b,1,5,x', 'has 3 columns, but this row has 4'), ('(1 row)', 'but this row has 1'),
-                       (r'b,1,"say \"hi\""', 'a quote is misplaced'), ('b,5",",x"', 'a quote is misplaced')]:
+                       (r'b,1,"say \"hi\""', 'a quote is misplaced'), ('b,5",",x"', 'a quote is misplaced'),
+                       ('b,x "y,z"', 'a quote is misplaced')]:
         said = tables.load(f'id,n,note\na,1,\n{row}\n', '--as-json', code=2)
         assert 'line 3 is skipped' in said and cause in said and list(tables.values()) == ['a'], said
     assert 'line 3 is skipped' in tables.load('id,n\na,1,,\nb,1,5,x\n', '--as-json', code=2)
@@ -197,13 +198,35 @@ def test_a_key_is_the_same_whatever_else_its_row_contains(tables):
 
 
 def test_a_stray_quote_hides_the_key_only_if_it_may_enclose_it(tables):
-    rows = {'a': '"Weird Al" Yankovic\tx\ta'}
-    tables.load('name\tn\tid\n' + '\n'.join(rows.values()), '--key id', name='a.tsv')
-    assert tables.values() == rows
+    rows = {'a': '"Weird Al" Yankovic,a,x', 'b': '"Weird Al" Yankovic,b,"Lynwood, CA"',
+            'c': '5" nail,c,6" box', 'd': 'Ann "Annie" Lee,d,5"', 'e': '"x","e",5" long',
+            'f': r'x,f,"say \"hi\", ok"', 'g': 'x,g,"He said "hi, there" and left"',
+            'h': '"x","h","TV 32" black"', 'i': '5" nail,i,x,'}
+    for name, delimiter in ('a.csv', ','), ('a.tsv', '\t'):
+        tables.load('\n'.join(['name,id,n', *rows.values()]).replace(',', delimiter), '--key id', name=name)
+        assert tables.values() == {key: row.replace(',', delimiter) for key, row in rows.items()}
+    tables.load('"Weird Al" Yankovic,1\n5" nail,"a,b"\n', '')
+    assert sorted(tables.values()) == ['"Weird Al" Yankovic', '5" nail']
+    for row, key in (('x "a,b",k,', 2), ('x "a,b",k', 2), ('x "a,b",2', 1), (r'"Monitor 27\", black",2', 1),
+                     ('"He said "hi, there" and left",2', 1), ('"TV 32" black, big",2', 1),
+                     (r'k,"say \"hi\"', 1), ('k,"He said "hi"', 1), ('k,5","Main St 1', 1),
+                     (r'"a\", b, c",k', 2), ('"a "b" c",2', 1)):
+        said = tables.load(f'{row}\n', f'--key {key} --delimiter ,', code=2)
+        assert 'line 1 is skipped: a misplaced quote' in said, row
     for row in ('5" long,x,"a"', '5" long,"x,y",a', '"x,y",5" long,a', r'x,"say \"a,b\"",a',
                 '2,"TV 32", black",a', '2,"He said "hi, there" and left",a', '2,Ann "Annie, the boss" Lee,a',
                 '"He said "hi, there" and left",x,a', 'Ann "Annie, the boss" Lee,x,a'):
         assert 'a misplaced quote hides the key' in tables.load(f'size,n,id\n{row}\n', '--key id', code=2)
+
+
+def test_a_named_key_is_not_taken_from_a_row_that_is_wider_than_the_header(tables):
+    for row in 'Smith, John,b', 'nail,1,200,b', '5" nail, long,b':
+        said = tables.load(f'name,id\nok,a\n{row}\n', '--key id', code=2)
+        assert 'line 3 is skipped: it has more cells' in said and list(tables.values()) == ['a'], said
+    for table, flags in (('n,id\n1,a\n2,b,\n', '--key id'), ('n,id,\n1,a,\n2,b,x\n', '--key id'),
+                         ('id,n\na,1\nb,x,y\n', '--key id'), ('n,id\n1,a\n2,b,x\n', '--header --key 2')):
+        tables.load(table, flags)
+        assert sorted(tables.values()) == ['a', 'b'], table
 
 
 def test_a_short_row_ends_in_nulls_with_a_warning(tables):
