@@ -187,7 +187,6 @@ static bool set_value(struct arguments *arguments, const struct flag *flag, cons
         *(bool *)field = false;
         return true;
     case FLAG_TEXT:
-    case FLAG_NAME:
     case FLAG_DATA:
         *(const char **)field = text;
         return true;
@@ -266,48 +265,47 @@ static const char *flag_name(const char *word)
     return word + (word[1] == '-' ? 2 : 1);
 }
 
-/* Whether the word is "--", or a flag of the command. Before the command, any flag counts. */
+/* Whether the word is a flag of the command. Before the command, any flag counts. */
 static bool is_flag_of(enum command command, const char *word)
 {
     const char *name = word[0] == '-' ? flag_name(word) : "";
     const struct flag *flag = find_flag(name, strcspn(name, "="));
 
-    return strcmp(word, "--") == 0 ||
-           (flag && (command == COMMAND_NONE || help_takes(command, flag)));
-}
-
-/* Whether the word cannot be meant as the flag's value. People guess --dry-run for --plan. */
-static bool is_refused_value(enum command command, const struct flag *flag, const char *word)
-{
-    if (flag->type == FLAG_NAME)
-        return is_flag_of(command, word) || strcmp(word, "--dry-run") == 0;
-    return is_flag_of(COMMAND_NONE, word) || text_begins_with(word, "--");
+    return flag && (command == COMMAND_NONE || help_takes(command, flag));
 }
 
 /* Checks the word after a flag that needs a value. The shell leaves out an unset variable, so
- * `--zone $ZONE --plan` would lose its --plan, and run for real. */
+ * `--zone $ZONE --plan` would lose its --plan, and run for real. Values such as "--" and "-n" are
+ * common in users' data, so that may be any word but a long flag of the command. */
 static bool check_next_word(enum command command, const struct flag *flag, const char *word)
 {
-    /* Values such as "--" and "-n" are common in users' data, so they get no warning. */
-    const bool is_long = text_begins_with(word, "--") && word[2];
+    const bool is_long = text_begins_with(word, "--");
 
-    if (flag->type != FLAG_DATA && is_refused_value(command, flag, word)) {
+    if (flag->type == FLAG_DATA ? is_long && is_flag_of(command, word)
+                                : is_long || is_flag_of(COMMAND_NONE, word)) {
         return complain("--%s needs a value, but '%s' follows it. Is a variable unset? If that is "
                         "the value, write --%s=%s",
                         flag->name, word, flag->name, word);
     }
-    if (is_long && (flag->type == FLAG_NAME || is_flag_of(command, word))) {
-        (void)complain("warning: '%s' is taken for the value of --%s, and not for a flag. Is a "
-                       "variable unset? --%s=TEXT avoids this warning",
-                       word, flag->name, flag->name);
-    }
     return true;
 }
 
+/* How a flag was given. */
+struct seen_flag {
+    const char *value; /* its last value, or "" if it takes none. It is NULL until it is given. */
+    bool differs;      /* it has had another value before */
+};
+
+static void note_flag(struct seen_flag *seen, const char *value)
+{
+    seen->differs |= seen->value && strcmp(seen->value, value) != 0;
+    seen->value = value;
+}
+
 /* Parses the flag at argv[*at] and its value. Afterwards `*at` is the index of the last word that
- * it has used. `seen` counts how often each row of help_flags was given. */
+ * it has used. `seen` has an element for each row of help_flags. */
 static bool parse_flag(struct arguments *arguments, int argc, char *const *argv, int *at,
-                       unsigned *seen)
+                       struct seen_flag *seen)
 {
     const char *name = flag_name(argv[*at]);
     const size_t size = strcspn(name, "=");
@@ -329,7 +327,7 @@ static bool parse_flag(struct arguments *arguments, int argc, char *const *argv,
     }
     if (!takes_value(flag) && value)
         return complain("--%s takes no value", flag->name);
-    seen[flag - help_flags]++;
+    note_flag(&seen[flag - help_flags], value ? value : "");
     return set_value(arguments, flag, value);
 }
 
@@ -390,22 +388,19 @@ bool arguments_have_one_value(const struct arguments *arguments, unsigned at)
     return (arguments->positional_count > at) + !!arguments->value + !!arguments->file == 1;
 }
 
-/* Refuses certain flags if they are given twice. Usually the last value counts, but for these flags
- * that would remove backups, leave keys unrestored, or let the rows of a file replace each
- * other, or drop a condition of a query. It warns of the other flags that choose data or set a
- * condition. */
+/* Checks a flag that is given with different values. Usually the last one counts, so that it can
+ * override an alias. But a flag that chooses data or sets a condition must not be dropped. */
 static bool check_repeated(enum command command, const struct flag *flag)
 {
-    static const char *const choosing[] = {"prefix",  "after",    "before", "at",
-                                           "as",      "backup",   "value",  "file",
-                                           "context", "if-match", "min",    "max"};
+    static const char *const choosing[] = {"prefix", "after", "before", "at",      "as",
+                                           "backup", "value", "file",   "context", "if-match",
+                                           "min",    "max",   "delete", "copy"};
 
     if (strcmp(flag->name, "keep") == 0)
         return complain("give --keep once, with commas between its rules");
     if (strcmp(flag->name, "where") == 0)
         return complain("give --where once, with all fields in one JSON object");
-    if (flag->type == FLAG_QUERY || strcmp(flag->name, "delete") == 0 ||
-        strcmp(flag->name, "copy") == 0)
+    if (flag->type == FLAG_QUERY)
         return complain("give --%s once", flag->name);
     if (command == COMMAND_LOAD && strcmp(flag->name, "key") == 0)
         return complain("load takes one --key; for a key of several parts, convert the file as "
@@ -415,7 +410,7 @@ static bool check_repeated(enum command command, const struct flag *flag)
         return complain("restore takes one --%s; run it once for each", flag->name);
     for (unsigned i = 0; i < ARRAY_SIZE(choosing); i++) {
         if (strcmp(flag->name, choosing[i]) == 0)
-            (void)complain("warning: --%s is repeated, and only the last one counts", flag->name);
+            return complain("give --%s once", flag->name);
     }
     return true;
 }
@@ -430,18 +425,18 @@ static const char *advice_instead_of(const struct flag *flag, enum command comma
 }
 
 /* Makes the checks that need the whole command line. */
-static bool check(struct arguments *arguments, const unsigned *seen)
+static bool check(struct arguments *arguments, const struct seen_flag *seen)
 {
     const struct command_text *command = &help_commands[arguments->command];
 
     for (unsigned i = 0; i < help_flag_count; i++) {
         const struct flag *flag = &help_flags[i];
 
-        if (seen[i] > 0 && !help_takes(arguments->command, flag)) {
+        if (seen[i].value && !help_takes(arguments->command, flag)) {
             return complain("--%s has no meaning for %s%s", flag->name, command->name,
                             advice_instead_of(flag, arguments->command));
         }
-        if (seen[i] > 1 && !check_repeated(arguments->command, flag))
+        if (seen[i].differs && !check_repeated(arguments->command, flag))
             return false;
     }
     if (arguments->positional_count == 0 &&
@@ -464,10 +459,16 @@ static bool check(struct arguments *arguments, const unsigned *seen)
     if ((arguments->options.set & SHOAL_OPTION_TTL_MS) &&
         (arguments->options.set & SHOAL_OPTION_KEY_TTL_MS))
         return complain("--ttl-ms and --key-ttl-ms exclude each other");
+    if (arguments->backup &&
+        (arguments->options.set & ~(SHOAL_OPTION_TIMEOUT_MS | SHOAL_OPTION_REGISTERS)))
+        return complain("--backup excludes the options of a request, such as --consistency, "
+                        "--context, --lww and --head");
     if (arguments->sibling && arguments->options.context.size)
         return complain("--sibling and --context exclude each other");
     if (arguments->sibling && arguments->options.overwrite)
         return complain("--sibling and --overwrite exclude each other");
+    if (arguments->sibling && arguments->options.lww)
+        return complain("--sibling and --lww exclude each other");
     if (arguments->sibling && arguments->keep_last)
         return complain("--sibling and --keep-last exclude each other");
     if (arguments->sibling) /* The bucket's default may be lww, which would replace the values. */
@@ -601,13 +602,17 @@ static bool looks_like_flag(const struct arguments *arguments, const char *word)
     return !(help_commands[arguments->command].traits & SIGNED) || word[1] < '0' || word[1] > '9';
 }
 
-/* If a script passes an unset variable as the key, `lock` takes the first word after "--" for the
- * key. */
-static void warn_of_missing_key(const struct arguments *arguments, const char *after_dashes)
+/* If a script passes an unset variable as the key, `lock` would take the first word after "--" for
+ * the key. That word is meant so if it begins with a dash, or if a second "--" follows it. `rest`
+ * has the words behind the first "--", and ends with NULL. */
+static bool check_lock_key(const struct arguments *arguments, char *const *rest)
 {
-    if (arguments->command == COMMAND_LOCK && arguments->positional_count == 1 && after_dashes &&
-        after_dashes[0] != '-')
-        (void)complain("warning: no key stands before --, so the next word names the lock");
+    if (arguments->command != COMMAND_LOCK || arguments->positional_count != 1 || !rest[0] ||
+        rest[0][0] == '-' || (rest[1] && strcmp(rest[1], "--") == 0))
+        return true;
+    return complain("no key stands before --. Is a variable unset? If '%s' is the key, put another "
+                    "-- behind it",
+                    rest[0]);
 }
 
 /* `register del b k --version 7` must not print the tool's version, and then report success. */
@@ -627,7 +632,7 @@ static uint64_t default_retry_seconds(const struct arguments *arguments)
 
 bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, const char *nodes)
 {
-    CLEANUP(mem_freep) unsigned *seen = mem_alloc(help_flag_count * sizeof(*seen));
+    CLEANUP(mem_freep) struct seen_flag *seen = mem_alloc(help_flag_count * sizeof(*seen));
 
     set_defaults(arguments);
     complaints_about = COMMAND_NONE;
@@ -643,7 +648,8 @@ bool arguments_parse(struct arguments *arguments, int argc, char *const *argv, c
             break;
         }
         if (flag && dashes) {
-            warn_of_missing_key(arguments, argv[i + 1]);
+            if (!check_lock_key(arguments, argv + i + 1))
+                return false;
             arguments->has_dashes = true;
             continue;
         }

@@ -129,14 +129,14 @@ const struct flag help_flags[] = {
      "add: fail with a conflict if the sum would be higher"},
     {"wait-ms", FLAG_INTEGER, ARGUMENT(wait_ms), 0, 0, UINT64_C(3155760000000), "MS",
      "wait at most so long (no limit); 0 tries once"},
-    {"holder", FLAG_NAME, ARGUMENT(holder), 0, 0, 0, "NAME",
+    {"holder", FLAG_TEXT, ARGUMENT(holder), 0, 0, 0, "NAME",
      "names this holder in the register (host and process id)"},
 
     {"http", FLAG_TEXT, ARGUMENT(gateway.http), 0, 0, 0, "HOST:PORT",
      "serve HTTP there (127.0.0.1:7480, unless only --redis is given)"},
     {"redis", FLAG_TEXT, ARGUMENT(gateway.redis), 0, 0, 0, "HOST:PORT",
      "serve Redis clients there"},
-    {"redis-bucket", FLAG_NAME, ARGUMENT(gateway.redis_bucket), 0, 0, 0, "BUCKET",
+    {"redis-bucket", FLAG_TEXT, ARGUMENT(gateway.redis_bucket), 0, 0, 0, "BUCKET",
      "the bucket whose registers are the Redis keys (redis)"},
     {"redis-non-atomic", FLAG_ON, ARGUMENT(gateway.redis_non_atomic), 0, 0, 0, NULL,
      "keep order only per key, and split writes of over 100 keys"},
@@ -184,7 +184,7 @@ const struct flag help_flags[] = {
      "the last backup that had ended by then, or a number (the newest)"},
     {"backup", FLAG_TEXT, ARGUMENT(backup), 0, 0, 0, "DIR",
      "read a backup in this directory, not the cluster"},
-    {"as", FLAG_NAME, ARGUMENT(as), 0, 0, 0, "BUCKET", "store the keys of --bucket in this one"},
+    {"as", FLAG_TEXT, ARGUMENT(as), 0, 0, 0, "BUCKET", "store the keys of --bucket in this one"},
     {"exact", FLAG_ON, ARGUMENT(exact), 0, 0, 0, NULL,
      "also replace changed keys, and delete newer ones"},
     {"diff", FLAG_ON, ARGUMENT(diff), 0, 0, 0, NULL,
@@ -275,7 +275,7 @@ const struct flag help_flags[] = {
     {"mode", FLAG_TEXT, ARGUMENT(mode), 0, 0, 0, "MODE", "one of the modes below (mixed)"},
     {"runs", FLAG_ON, ARGUMENT(runs), 0, 0, 0, NULL,
      "a run for each line of standard input, which has the run's flags"},
-    {"bucket", FLAG_NAME, ARGUMENT(bucket), 0, 0, 0, "BUCKET", "where the keys are (bench)"},
+    {"bucket", FLAG_TEXT, ARGUMENT(bucket), 0, 0, 0, "BUCKET", "where the keys are (bench)"},
 };
 const unsigned help_flag_count = ARRAY_SIZE(help_flags);
 

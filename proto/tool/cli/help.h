@@ -36,8 +36,7 @@ enum flag_type {
     FLAG_ON,       /* sets a bool to true */
     FLAG_OFF,      /* sets a bool to false */
     FLAG_TEXT,     /* const char *; a word that looks like a flag is not taken for it */
-    FLAG_NAME,     /* the same for users' names, which may be any word but a flag of the command */
-    FLAG_DATA,     /* the same for users' keys and values, which may be any word */
+    FLAG_DATA,     /* users' keys and values: any word but a long flag of the command */
     FLAG_LEVEL,    /* enum shoal_consistency */
     FLAG_QUORUM,   /* int32_t */
     FLAG_NUMBER,   /* uint64_t */

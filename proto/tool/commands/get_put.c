@@ -248,9 +248,11 @@ bool tool_read_value(const struct tool *tool, const char *word, struct buffer *v
         word = tool->arguments.value;
     } else if (strcmp(word, "-") == 0) {
         /* Part of the input was read already, as happens inside a shell's `while read` loop. */
-        if (ftell(stdin) > 0)
-            tool_complain("warning: '-' takes the rest of standard input, which was read in part "
-                          "before; --value - stores a dash, and --file - avoids this warning");
+        if (ftell(stdin) > 0) {
+            tool_complain("'-' would take the rest of standard input, which was read in part "
+                          "before; --value - stores a dash, and --file - stores that rest");
+            return false;
+        }
         return read_value(word, value);
     }
     text_append(value, word);

@@ -198,7 +198,7 @@ static void count_stored(struct load *load, struct entry *entry, const struct sh
 
     if (key_set_add(&load->keys, shoal_text(arguments->positional[0]),
                     shoal_view(entry->key.data, entry->key.size)) ||
-        (arguments->sibling && !arguments->options.lww)) {
+        arguments->sibling) {
         load->stored++;
         entry->rows--;
     } else {
@@ -391,7 +391,7 @@ static bool may_have_lost_rows(const struct load *load)
 {
     const struct arguments *arguments = &load->tool->arguments;
 
-    return !arguments->keep_last && (!arguments->sibling || arguments->options.lww) &&
+    return !arguments->keep_last && !arguments->sibling &&
            (load->repeated.count > 0 || load->keys.overflowed);
 }
 

@@ -125,7 +125,7 @@ def test_mistakes_are_refused(cluster):
             ('scan b --order-by n --at-least 2026-01', '--at-least must be one JSON number or string'),
             ('scan b --order-by n --below "x"', 'single quotes'), ('scan b --where {n:1}', 'single quotes'),
             ('scan b --where {}', 'at least one field'), ('scan b --above 1', 'order_by'),
-            ('''scan b --where '{"n": null}' ''', 'missing'), ('scan b --where {} --where {}', 'once'),
+            ('''scan b --where '{"n": null}' ''', 'missing'), ('scan b --where {} --where []', 'once'),
             ('scan b --order-by n --above 1 --above 2', 'once'), ('scan b' + ' --missing n' * 4, 'often'),
             ('scan b --cursor x', 'needs --where'), ('scan b --print-cursor', 'needs --where'),
             ("scan b --order-by n --prefix a", 'mean keys'), ('scan b --order-by n --after a', 'mean keys'),

@@ -113,7 +113,7 @@ def test_a_value_can_be_taken_literally(cluster):
     node, tool = one_node(cluster)
     for kind in [], ['register']:
         for value in '-', '--json', '--', '':
-            tool(*kind, 'put', '--value', value, '--', 'b', '-k', stdin='the next line')
+            tool(*kind, 'put', f'--value={value}', '--', 'b', '-k', stdin='the next line')
             assert tool(*kind, 'get', '--', 'b', '-k').stdout == value
         assert 'one value' in tool(*kind, 'put', 'b', 'k', 'v', '--value', 'w', code=2).stderr
     tool('register', 'del', 'b', 'k', '--value', 'w', code=2)
@@ -122,7 +122,8 @@ def test_a_value_can_be_taken_literally(cluster):
     loop = subprocess.run(['bash', '-c', 'while read k v; do "$0" put b "$k" "$v" --node "$1"; done <"$2"',
                            SHOAL, node.address, rows], capture_output=True, text=True, timeout=SLOW_S,
                           env=environment())
-    assert loop.returncode == 0 and '--value -' in loop.stderr, loop
+    assert '--value -' in loop.stderr and tool('get', 'b', 'next').stdout == 'row', loop
+    tool('get', 'b', 'k', code=1)
 
 
 def test_a_watch_ends_with_its_reader(cluster):
@@ -149,7 +150,8 @@ def test_a_watch_reports_an_outage_and_ends_with_its_cluster(cluster):
         assert 'belongs to another cluster' in said and 'restart the program' in said, said
 
 
-def test_a_lock_without_its_key_draws_a_warning(cluster):
+def test_a_lock_without_its_key_is_refused(cluster):
     _, tool = one_node(cluster)
-    assert 'no key stands before --' in tool('lock', 'b', '--', 'env', 'true').stderr
+    assert 'no key stands before --' in tool('lock', 'b', '--', 'env', 'true', code=125).stderr
+    assert not tool('lock', 'b', '--', 'k', '--', 'true').stderr
     assert not tool('lock', 'b', 'k', '--', 'true').stderr + tool('lock', 'b', '--', '-k', 'true').stderr

@@ -53,7 +53,7 @@ def test_load_counts_each_key_once(cluster):
     assert loaded(node, keys + 'filler;v\n' * 131072 + keys, code=2) == {'stored': 1001, 'replaced': 132071}
     assert count(node) == 1001
     assert loaded(node, 'a;1\na;2\n', '--sibling') == {'stored': 2}
-    assert loaded(node, 'z;1\nz;2\n', '--sibling', '--lww', code=2) == {'stored': 1, 'replaced': 1}
+    assert loaded(node, 'z;1\nz;2\n', '--lww', code=2) == {'stored': 1, 'replaced': 1}
 
 
 def test_load_repeats_what_may_pass_and_counts_what_does_not(cluster):

@@ -57,7 +57,7 @@ def test_rows_that_replace_each_other_fail_the_load(cluster):
     load = Loader(cluster)
     table = 'country,order\nNO,1\nPE,2\nNO,3\n'
     for name, content, flags in (('a.csv', table, '--header'), ('a.csv', table, '--as-json'),
-                                 ('a.csv', table, '--sibling --lww'), ('a', 'a;1\nb;2\n\n a ;3\n', ''),
+                                 ('a.csv', table, '--lww'), ('a', 'a;1\nb;2\n\n a ;3\n', ''),
                                  ('a.json', '[\n{"id": 1},\n{"id": 2},\n{"id": "1"}]', '--json')):
         said = load(name, content, *flags.split(), code=2).stderr
         assert 'the same key: 1, the first at line 4' in said and '--keep-last' in said, said

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Mistakes in the tool's command line are refused, or get a warning if a script may rely on them."""
+"""Mistakes in the tool's command line are refused."""
 import re
 import shlex
 import time
@@ -34,7 +34,7 @@ def test_no_flag_takes_the_next_flag_for_its_value_in_silence():
     assert {'--zone', '--as', '--holder', '--hosts', *ANY_TEXT} <= flags.keys()
     for flag, command in flags.items():
         done = shoal(command, flag, '--json', '--help')  # With --help, nothing else is done.
-        assert (done.returncode == 0) == (flag in ANY_TEXT) and 'variable unset' in done.stderr, done
+        assert done.returncode != 0 and 'variable unset' in done.stderr, done
 
 
 def test_an_unset_variable_deletes_nothing(cluster, tool):
@@ -46,21 +46,21 @@ def test_an_unset_variable_deletes_nothing(cluster, tool):
     for line in ('drop b --zone --prefix=tmp/', 'drop b --zone --registers', 'drop b --zone -registers',
                  'drop b --zone --plan', '--zone --registers drop b', 'del --zone -- b new',
                  'drop b --node --registers', f'{restore} --zone --plan', f'{restore} --zone --dry-run',
-                 f'{restore} --as --plan', f'{restore} --as --dry-run', f'--as --diff {restore}'):
+                 f'{restore} --as --plan', f'{restore} --as --dry-run', f'--as --diff {restore}',
+                 f'{restore} --as --dryrun', 'register put b r --value --if-absent'):
         assert 'needs a value' in tool(line, code=2).stderr
     assert tool('scan b').stdout.split() == ['new', 'old']
 
 
 def test_keys_values_and_names_may_still_look_like_flags(cluster, tool):
     for text in '--json', '--', '--plan', '--x', '-', '-n', '-h', '-json', '---':
-        assert bool(tool(f'put --value {text} -- --odd {text}').stderr) == (text == '--json'), text
-        assert tool(f'get -- --odd {text}').stdout == text
-        assert not tool(f'put --value={text} -- --odd {text}').stderr
-    assert tool('scan --prefix --json -- --odd').stdout == '--json\n'
-    assert tool('scan --after --json --before --x -- --odd').stdout == '--plan\n'
+        for joint in '=' if text == '--json' else ' =':
+            assert not tool(f'put --value{joint}{text} -- --odd {text}').stderr
+            assert tool(f'get -- --odd {text}').stdout == text
+    assert tool('scan --prefix=--json -- --odd').stdout == '--json\n'
+    assert tool('scan --after=--json --before --x -- --odd').stdout == '--plan\n'
     tool(f'backup -- {cluster.directory}/backups --odd')
-    said = tool(f'restore {cluster.directory}/backups --bucket --odd --as=--plan').stderr
-    assert said.count('variable unset') == 1 and "'--odd' is taken" in said
+    tool(f'restore {cluster.directory}/backups --bucket=--odd --as=--plan')
     assert tool('get -- --plan --x').stdout == '--x'
     assert tool('register add b n -3 --min -5').stdout == '-3\n'
 
@@ -102,7 +102,7 @@ def test_a_level_that_another_flag_turns_off_is_warned_of(tool):
     assert not tool('put b k v --r 1').stderr
 
 
-def test_a_flag_without_its_effect_is_refused_or_warned_of(cluster, tool):
+def test_a_flag_without_its_effect_is_refused(cluster, tool):
     backups = cluster.directory / 'backups'
     version = int(tool('register put b r 1').stdout)
     assert '--if-match' in tool(f'register del b r --version {version}', code=2).stderr
@@ -114,11 +114,13 @@ def test_a_flag_without_its_effect_is_refused_or_warned_of(cluster, tool):
     assert tool('put --version').stdout.startswith('shoal ')
     tool('put b k v')
     tool(f'backup {backups}')
-    for line, warning in (('put b k v --sibling --lww', 'despite --sibling'),
-                          (f'get b k --backup {backups} --head', '--backup ignores'),
-                          ('drop b --prefix k --prefix x', '--prefix is repeated'),
-                          (f'register put b r 2 --if-match 0 --if-match {version}', '--if-match is repeated'),
-                          ('put b k v --w 1 --w 1 --timeout-ms 20000', ''),
-                          (f'list b --backup {backups} --registers', '')):
-        said = tool(line).stderr
-        assert warning in said and ('warning' in said) == bool(warning), (line, said)
+    for line, cause in (('put b k v --sibling --lww', 'exclude each other'),
+                        (f'get b k --backup {backups} --head', '--backup excludes'),
+                        ('drop b --prefix x --prefix k', 'give --prefix once'),
+                        ('export b --prefix k --prefix x --prefix x', 'give --prefix once'),
+                        ('register add b r -5 --min 0 --min -10', 'give --min once'),
+                        (f'register put b r 2 --if-match 0 --if-match {version}', 'give --if-match once')):
+        assert cause in tool(line, code=2).stderr, line
+    for line in ('put b k v --w all --w 1 --timeout-ms 1 --timeout-ms 20000', 'list b --prefix k --prefix=k',
+                 f'list b --backup {backups} --registers'):
+        assert 'warning' not in tool(line).stderr, line
