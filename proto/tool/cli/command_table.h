@@ -214,8 +214,8 @@ COMMAND(LOAD, tool_load, ROUTES, "load", "BUCKET FILE", 2, 2,
 COMMAND(DROP, tool_drop, ROUTES, "drop", "BUCKET", 1, 1, "consistency r w pw dw prefix registers retry-seconds",
     "deletes all keys of a bucket",
     "drop fruit --prefix test-",
-    "Does not ask first. Like del, it removes only the values that it has read:\n"
-    "values that are written meanwhile may stay. If it stops early, run it again.\n"
+    "Does not ask first. Values that are written while it runs may stay, or may be\n"
+    "deleted too. If it stops early, run it again.\n"
     "To see how many keys it would delete, run shoal list BUCKET --count.\n"
     "It leaves registers alone; --registers deletes only those, also held locks.\n"
     "If it has deleted no key, and registers match, it exits with 3.\n")
