@@ -137,7 +137,7 @@ def test_a_restore_of_one_bucket_tears_no_transfer_and_its_advice_is_right(clust
                 continue
             assert done.returncode == 2 and MIXES in done.stderr and accounts(node) == present, done
             assert '"savings" "ann": present' in done.stderr, done
-            assert 'with --exact and without --bucket,' in done.stderr, done
+            assert 'with --exact and without --bucket\n' in done.stderr, done
             done = backups.run('restore', *at, '--exact')
             if done.returncode:
                 assert done.stderr.endswith('give --yes to empty that bucket\n'), done
@@ -216,6 +216,37 @@ def test_a_new_cluster_without_transactions_may_have_buckets_of_its_own(cluster)
     backups.refuses(MIXES, 'restore', '--bucket', 'b')
 
 
+def test_a_bucket_from_another_backup_is_not_the_new_clusters_own(cluster):
+    old, backups = saved(cluster)
+    set_accounts(old, {'checking': '100'})
+    backups.take()
+    set_accounts(old, {'checking': '40', 'savings': '60'})
+    backups.take('savings')
+    new, = started(cluster, 'x')
+    backups.node = new
+    checking, savings = ('--bucket', 'checking'), ('--bucket', 'savings')
+    for bucket in checking, savings:
+        backups.refuses('other buckets would come from another backup', 'restore', *bucket)
+    assert not accounts(new)
+
+    backups.json('restore', '--at', 3, *savings)
+    backups.refuses('"savings" "ann": present', 'restore', '--at', 2, *checking)
+    tool(new, 'drop', 'savings', '--registers')
+    backups.json('restore', '--at', 2, *checking)
+    for flags in (), savings:
+        backups.refuses('the backup has only some buckets', 'restore', '--at', 3, *flags)
+    backups.refuses('if you use no transactions', 'restore', *savings)
+    assert accounts(new) == {'checking': '100'}
+    assert backups.json('restore', *savings, '--mix-registers')['added'] == 1
+
+    backups.node = old
+    backups.take()  # Now each bucket comes from this one.
+    backups.node = new
+    tool(new, 'drop', 'checking', '--registers')
+    backups.json('restore', *checking)
+    assert accounts(new) == {'checking': '40', 'savings': '60'}
+
+
 def test_a_backup_of_some_buckets_cannot_rule_out_a_mix(cluster):
     node, backups = saved(cluster, 'b', 'outbox')
     commit(node, 'other', k='1')
@@ -246,6 +277,16 @@ def test_a_token_for_some_buckets_cannot_rule_out_a_mix(cluster):
     for flags in [], ['--bucket', 'carts.a']:
         backups.refuses('the token is only for some buckets', 'restore', '--exact', '--yes', *flags)
     assert backups.json('restore', '--exact', '--mix-registers')['replaced'] == 1
+
+
+def test_a_token_for_some_buckets_cannot_see_what_a_new_cluster_has_got(cluster):
+    old, = started(cluster, 'x')
+    old.call('register_put', 'carts.a', 'k', '1')
+    Backups(cluster, old).take()
+    (new,), tokens = start_with_tokens(cluster, 'a', partitions=16)
+    backups = Backups(cluster, new, '--token-file', tokens.file('app'))
+    backups.refuses('the token is only for some buckets', 'restore', '--bucket', 'carts.a')
+    assert backups.json('restore', '--bucket', 'carts.a', '--mix-registers')['added'] == 1
 
 
 def test_damaged_files_are_not_taken_for_changed_registers(cluster):

@@ -225,6 +225,20 @@ static bool check_whole(struct search *search, const struct backup_info *info)
                     info->number, whole, name);
 }
 
+/* Some buckets would come from a newer backup that does not fit, or from an earlier one because the
+ * chosen one lacks them. */
+static bool varies_with_bucket(struct search *search, const struct backup_info *info)
+{
+    if (search->bucket.size == 0 || is_named(search, info))
+        return false;
+    for (size_t i = is_of_everything(info) ? search->index : 0; i < search->dir->count; i++) {
+        if (search->dates_ms[i] <= search->at_ms && dir_load(search->dir, i, &search->manifest) &&
+            !scope_equal(&search->manifest.info.scope, &info->scope))
+            return true;
+    }
+    return false;
+}
+
 static bool choose_by_time(struct search *search, struct chosen *ret_chosen)
 {
     struct backup_dir *dir = search->dir;
@@ -242,8 +256,10 @@ static bool choose_by_time(struct search *search, struct chosen *ret_chosen)
         tool_complain("warning: backup %" PRIu64 " is passed over, because %s", search->passed_over,
                       search->why);
     }
-    return backup_info(dir, search->index, info) && check_buckets(search, info) &&
-           check_age(search, info) && check_size(search, info) &&
+    if (!backup_info(dir, search->index, info))
+        return false;
+    ret_chosen->varies = ret_chosen->must_be_whole && varies_with_bucket(search, info);
+    return check_buckets(search, info) && check_age(search, info) && check_size(search, info) &&
            (!ret_chosen->must_be_whole || check_whole(search, info));
 }
 
@@ -259,6 +275,7 @@ bool backup_choose(struct backup_dir *dir, const char *at, struct shoal_bytes bu
     search->at_ms = UINT64_MAX;
     search->now_ms = unix_now_ms();
     ret_chosen->passed_over = 0;
+    ret_chosen->varies = false;
     ret_chosen->beside_other_keys = dir->of_other_keys > 0;
     if (digits > 0 && digits <= NUMBER_DIGITS_MAX && at[digits] == '\0') {
         good = backup_find(dir, strtoull(at, NULL, 10), &search->index) &&

@@ -17,6 +17,8 @@ struct chosen {
     /* The directory also has backups with another encryption key, which were left out and may be
      * newer. */
     bool beside_other_keys;
+    /* The same command with another bucket may choose another backup. It needs `must_be_whole`. */
+    bool varies;
 };
 
 /* `bucket` is empty if all buckets are wanted. On failure, this prints the cause and returns

@@ -10,6 +10,10 @@
 
 enum { PROGRESS_BITS = 20 };
 
+/* A restore or an import from another cluster gives a register at least the Unix time in
+ * microseconds as its version (register_import_floor). A cluster's own versions stay far below. */
+static constexpr uint64_t IMPORTED_VERSION_MIN = UINT64_C(1) << 50;
+
 /* --- comparing the registers, as --diff does --- */
 
 struct example { /* Both are empty until there is one. */
@@ -64,14 +68,19 @@ static bool fills_new_cluster(const struct invariants *invariants, const struct 
     return !invariants->import->same_cluster && !mix->replaces && !is_copy(invariants);
 }
 
+static bool is_imported(const struct shoal_entry *entry)
+{
+    return shoal_entry_version(entry) >= IMPORTED_VERSION_MIN;
+}
+
 /* Such a cluster may have buckets of its own, for example with a lock. If it has never had a
  * transaction, none connects their registers with the restored ones. */
-static bool is_unrelated(const struct comparison *comparison, struct shoal_bytes bucket)
+static bool is_unrelated(const struct comparison *comparison, const struct shoal_entry *entry)
 {
     return comparison->side == OTHERS && !comparison->invariants->has_transactions &&
-           fills_new_cluster(comparison->invariants, comparison->mix) &&
+           fills_new_cluster(comparison->invariants, comparison->mix) && !is_imported(entry) &&
            !comparison->saved_buckets.overflowed &&
-           !key_set_has(&comparison->saved_buckets, bucket, shoal_view(NULL, 0));
+           !key_set_has(&comparison->saved_buckets, entry->bucket, shoal_view(NULL, 0));
 }
 
 static bool is_on_side(const struct comparison *comparison, struct shoal_bytes bucket,
@@ -219,8 +228,8 @@ static bool compare_new(struct comparison *comparison)
         const struct shoal_bytes saved_bucket =
             is_copy(comparison->invariants) ? sweep->selection.bucket : entry.bucket;
 
-        if (is_on_side(comparison, saved_bucket, entry.key) &&
-            !is_unrelated(comparison, entry.bucket) && sweep_is_new(sweep, &entry, true))
+        if (is_on_side(comparison, saved_bucket, entry.key) && !is_unrelated(comparison, &entry) &&
+            sweep_is_new(sweep, &entry, true))
             note_difference(comparison, entry.bucket, entry.key, IMPORT_DELETES);
     }
     return sweep_may_go_on(sweep) &&
@@ -290,7 +299,7 @@ static bool compare(const struct invariants *invariants, enum side side, struct 
 
 /* --- the decision --- */
 
-enum verdict { NO_MIX, MIXED, LACKS_BUCKETS, DAMAGED, FAILED };
+enum verdict { NO_MIX, MIXED, LACKS_BUCKETS, OTHER_BACKUPS, DAMAGED, FAILED };
 
 static bool backup_lacks_buckets(const struct invariants *invariants)
 {
@@ -304,6 +313,31 @@ static bool lacks_buckets(const struct invariants *invariants)
     return backup_lacks_buckets(invariants) || invariants->token_is_limited;
 }
 
+/* Whether a bucket that the backup does not cover may have registers from another backup. */
+static bool may_have_imported_others(const struct invariants *invariants)
+{
+    CLEANUP(listing_fini) struct listing listing = list_registers(invariants, OTHERS);
+    struct shoal_entry entry;
+
+    while (listing_next_page(&listing)) {
+        for (bool deleted; listing_next(&listing, &entry, &deleted);) {
+            if (!deleted && is_imported(&entry) &&
+                !backup_covers(invariants->sweep->backup, entry.bucket))
+                return true;
+        }
+    }
+    return !is_complete(&listing);
+}
+
+/* Whether the buckets that cannot be compared may have registers that belong with the backup's. */
+static bool may_hide_mix(const struct invariants *invariants, const struct mix *mix)
+{
+    if (is_copy(invariants) || !lacks_buckets(invariants))
+        return false;
+    return invariants->has_transactions || !fills_new_cluster(invariants, mix) ||
+           invariants->token_is_limited || may_have_imported_others(invariants);
+}
+
 static enum verdict judge(const struct invariants *invariants, struct mix *mix)
 {
     bool good = compare(invariants, SELECTED, mix);
@@ -313,8 +347,10 @@ static enum verdict judge(const struct invariants *invariants, struct mix *mix)
     if (good && !is_mixed(mix) && !mix->met_damage) {
         const struct selection *selection = &invariants->sweep->selection;
 
-        if (!is_copy(invariants) && lacks_buckets(invariants) &&
-            (invariants->has_transactions || !fills_new_cluster(invariants, mix)))
+        /* No comparison would notice a bucket that another backup leaves without registers. */
+        if (invariants->choice_varies && fills_new_cluster(invariants, mix))
+            return OTHER_BACKUPS;
+        if (may_hide_mix(invariants, mix))
             return LACKS_BUCKETS;
         if ((is_copy(invariants) ? selection->prefix : selection->bucket).size > 0)
             good = compare(invariants, OTHERS, mix);
@@ -349,8 +385,9 @@ static void print_cause(const struct invariants *invariants, enum verdict verdic
     tool_complain("%s, and the restore cannot tell whether it would mix old and present registers, "
                   "because %s",
                   why,
-                  verdict == FAILED    ? "the comparison has failed"
-                  : verdict == DAMAGED ? "the backup is damaged and cannot be compared"
+                  verdict == FAILED          ? "the comparison has failed"
+                  : verdict == OTHER_BACKUPS ? "other buckets would come from another backup"
+                  : verdict == DAMAGED       ? "the backup is damaged and cannot be compared"
                   : backup_lacks_buckets(invariants) ? "the backup has only some buckets"
                                                      : "the token is only for some buckets");
 }
@@ -364,6 +401,8 @@ static const char *remedy_for(const struct invariants *invariants, enum verdict 
         return "try again";
     if (verdict == DAMAGED)
         return "choose a backup that 'shoal backups --verify' finds intact";
+    if (verdict == OTHER_BACKUPS)
+        return "restore all buckets from one backup, which you name with --at NUMBER";
     if (is_copy(invariants))
         return "give --as a new name, or replace that bucket's keys with --exact and without "
                "--prefix";
@@ -384,8 +423,8 @@ static bool refuses_mix(const struct invariants *invariants)
 
     if (verdict != NO_MIX && !interrupted()) {
         print_cause(invariants, verdict, &mix);
-        tool_complain("%s; %s, or give --mix-registers if no transaction connects the restored "
-                      "registers with those that stay",
+        tool_complain("%s; if you use no transactions, or none connects the restored registers "
+                      "with the others, give --mix-registers; otherwise %s",
                       plans                      ? "warning: it would be refused"
                       : invariants->is_postponed ? "no register was changed"
                                                  : "nothing was changed",

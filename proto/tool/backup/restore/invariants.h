@@ -8,11 +8,12 @@
 
 #include "proto/tool/backup/restore/sweep.h"
 
-/* The caller sets the members from `import` to `dir`, and zeroes the rest. */
+/* The caller sets the members from `import` to `choice_varies`, and zeroes the rest. */
 struct invariants {
     struct import *import; /* This and `sweep` are about to do the restore. */
     const struct sweep *sweep;
     struct backup_dir *dir;
+    bool choice_varies; /* `varies` of choose.h */
 
     bool has_transactions; /* The cluster may have had one. A backup does not record that. */
     bool token_is_limited;
