@@ -127,6 +127,12 @@ def test_only_a_restore_into_a_new_cluster_speaks_of_fencing_tokens(cluster, bac
         assert 'reset the highest token' in Backups(cluster, new).run('restore', *flags).stderr
 
 
+def test_an_import_speaks_of_fencing_tokens(backups):
+    at = '--node', backups.node.address
+    done = shoal('import', '-', *at, stdin=shoal('export', *at).stdout)
+    assert done.returncode == 0 and 'reset the highest token' in done.stderr, done
+
+
 @pytest.mark.upgrade
 def test_a_restore_says_when_a_backup_of_0_15_may_lack_indexes(cluster):
     (node,), (other,) = started(cluster, 'a'), started(cluster, 'b')

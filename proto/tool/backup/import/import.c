@@ -85,6 +85,8 @@ enum exit_code tool_import(struct tool *tool)
     if (complete)
         import_learn_time(tool);
     complete = complete && read_file(&import, file, size, true);
+    if (complete)
+        import_warn_of_fencing_tokens(&import);
     import_report(&import.counts, complete, tool->arguments.json);
     import_fini(&import);
     if (file != stdin)

@@ -75,6 +75,9 @@ void import_fini(struct import *import);
 /* Connects to a node, so that the handle learns the cluster's time, by which values expire. A
  * failure is ignored here, because the writes will report it. */
 void import_learn_time(struct tool *tool);
+/* Says what a new cluster cannot get back: the versions of locks that the file lacks. Even a file
+ * without registers can be of a cluster with locks, because free ones are purged. */
+void import_warn_of_fencing_tokens(const struct import *import);
 /* Prints a bucket or key in double quotes, with special characters escaped. */
 void import_print_name(FILE *file, struct shoal_bytes name);
 /* Says on standard error what is wrong with a key of a backup. */

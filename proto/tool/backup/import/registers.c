@@ -140,3 +140,12 @@ void import_take_register(struct import *import, struct job *job, const struct s
     }
     import_end_job(import, job);
 }
+
+void import_warn_of_fencing_tokens(const struct import *import)
+{
+    if (import->plans || import->same_cluster)
+        return;
+    tool_complain("if you use locks: in a new cluster, their fencing tokens can be lower than "
+                  "before; stop the old holders, and then reset the highest token that each "
+                  "protected resource remembers");
+}
