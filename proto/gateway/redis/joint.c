@@ -7,8 +7,8 @@
  * Since the commit checks all that was read, the reads need not be of one moment. So a turn with
  * several commands and some write uses single gets, which cost the nodes less than half as much.
  *
- * After a conflict or a refusal, the steps return to their connections' backlogs, which then form
- * new runs. */
+ * After a conflict or a refusal, or if the gets have found too large values, the steps return to
+ * their connections' backlogs, which then form new runs. */
 #include "proto/gateway/redis/joint.h"
 
 #include "proto/client/lib/reply.h"
@@ -354,6 +354,54 @@ static void note_read(struct redis_slot *slot, const struct shoal_register *foun
                                        .expires_ms = found->expires_ms};
 }
 
+static void note_sizes(const struct redis_joint *joint)
+{
+    const struct redis_run *run;
+    struct redis_step *step;
+
+    TAILQ_FOREACH(run, &joint->runs, link)
+    {
+        TAILQ_FOREACH(step, &run->steps, link)
+        {
+            const struct redis_slot *slot = &joint->slots[step->place];
+
+            if (slot->need == NEED_NOTHING)
+                continue;
+            step->old_size = slot->old_size;
+            redis_order_note_size(step, slot->old_size);
+        }
+    }
+}
+
+static bool is_heavy(const struct redis_joint *joint)
+{
+    const struct redis_run *run;
+
+    TAILQ_FOREACH(run, &joint->runs, link)
+    {
+        if (!has_one_command(run) && redis_run_is_heavy(run))
+            return true;
+    }
+    return joint->read_size > REDIS_JOINT_SIZE_MAX;
+}
+
+/* The next runs go by the sizes that were found, and share no joint turn, so they will fit. */
+static void shorten(struct redis_joint *joint)
+{
+    struct redis_step *step;
+    struct redis_run *run;
+
+    joint->keys->answered_us = joint->keys->gateway->now_us;
+    TAILQ_FOREACH(run, &joint->runs, link)
+    {
+        TAILQ_FOREACH(step, &run->steps, link)
+        {
+            step->is_weighed = true;
+        }
+    }
+    end(joint);
+}
+
 static void take_get(struct gateway_call *call, struct shoal_reply *reply)
 {
     struct redis_slot *slot = CONTAINER_OF(call, struct redis_slot, get);
@@ -361,13 +409,14 @@ static void take_get(struct gateway_call *call, struct shoal_reply *reply)
     struct shoal_register found = shoal_register_of(reply);
 
     /* Even the values that no step needs count, because a commit would store them again. */
+    slot->old_size = found.value.size;
     joint->read_size += found.value.size;
     if (slot->need == NEED_PRESENCE)
         found.value.size = 0;
-    joint->get_failed |= reply->failed || joint->read_size > REDIS_JOINT_SIZE_MAX;
+    joint->get_failed |= reply->failed;
     joint->cluster_failed |=
         reply->failed && strcmp(redis_error_code(reply->code, true), "UNAVAILABLE") == 0;
-    if (!joint->get_failed) {
+    if (!joint->get_failed && joint->read_size <= REDIS_JOINT_SIZE_MAX) {
         note_read(slot, &found);
         redis_keep_value(&slot->state);
         joint->copies_size += found.value.size;
@@ -377,8 +426,13 @@ static void take_get(struct gateway_call *call, struct shoal_reply *reply)
         return;
     joint->call.connection->held -= joint->copies_size;
     joint->copies_size = 0;
-    if (joint->get_failed)
+    if (joint->get_failed) {
         split(joint, joint->cluster_failed);
+        return;
+    }
+    note_sizes(joint);
+    if (is_heavy(joint))
+        shorten(joint);
     else
         apply(joint);
 }
@@ -393,8 +447,10 @@ static void take_snapshot(struct redis_joint *joint, struct shoal_reply *reply)
 
         is_whole = is_whole && (at->need == NEED_NOTHING || shoal_snapshot_next(&snapshot, &found));
         note_read(at, &found);
+        at->old_size = found.value.size;
         joint->read_size += found.value.size;
     }
+    note_sizes(joint);
     if (weigh_piece(joint, joint->read_size > REDIS_JOINT_SIZE_MAX)) {
         end(joint);
         return;

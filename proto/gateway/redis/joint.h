@@ -42,6 +42,7 @@ struct redis_slot {
     enum redis_need need;
     const struct redis_session *setter; /* whose step has overwritten the key last */
     uint64_t version;                   /* as it was read; 0: absent, or not read */
+    size_t old_size;                    /* of the value that was read */
     struct redis_state state;
     struct redis_joint *joint;
     struct gateway_call get;
@@ -76,6 +77,8 @@ void redis_run_end_step(struct redis_run *run, struct redis_step *step);
 void redis_run_end(struct redis_run *run); /* gives back the steps that are left, and frees it */
 /* Adapts the length of the connection's next runs to how this one has fared. */
 void redis_run_note(const struct redis_run *run, bool had_conflict);
+/* Whether its commit would store far too much again. Its steps must have their `old_size`. */
+bool redis_run_is_heavy(const struct redis_run *run);
 /* These decide what becomes of a command with several keys that the nodes cannot take at one
  * moment. `key_count` is the number of keys that were too much. redis_deletes_go_by_key returns
  * false if the command does more than delete. */

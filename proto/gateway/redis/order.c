@@ -8,6 +8,10 @@
  * few commands are faster one after the other, and then lock nothing. Only the pieces of one long
  * command are under way side by side, because they need no order among themselves.
  *
+ * A transaction stores the old value of each key again when it locks it. Separate commands need
+ * only their order, so a run takes them only as far as that is cheaper than sending them one by
+ * one.
+ *
  * With --redis-non-atomic, commands for single keys do not wait for each other. */
 #include "proto/base/memory.h"
 #include "proto/gateway/redis/joint.h"
@@ -33,6 +37,15 @@ enum {
     /* While the gateway has so many pieces under way, no command gets a second one. Otherwise they
      * would fill the line for claims. */
     PIECES_MAX = 10,
+    /* The old values of a run of several commands may have this size. */
+    OLD_SIZE_MAX = REDIS_JOINT_SIZE_MAX / 2,
+    /* Those that it only reads have a smaller budget, because a single get stores nothing. It is
+     * fixed for a snapshot, which locks only if it meets a write. A commit earns it with each write
+     * that it saves a sync. Small values are free. */
+    SNAPSHOT_BUDGET = 128 << 10,
+    BUDGET_PER_SYNC = 64 << 10,
+    COMMIT_SYNCS = 2,
+    FREE_SIZE_MAX = 1 << 10,
 };
 
 static struct gateway *gateway_of(const struct redis_session *session)
@@ -119,6 +132,70 @@ bool redis_deletes_go_by_key(const struct redis_run *run)
     }
     TAILQ_FIRST(&run->steps)->root->by_key = true;
     return true;
+}
+
+/* --- what a run would store again --- */
+
+struct weight {
+    size_t size, read_size; /* of all old values, and of those that count toward the budget */
+    unsigned writes;        /* the number of commands that write */
+    const struct redis_command *last_writer;
+    bool has_key[REDIS_JOINT_KEYS_MAX];
+    size_t read_sizes[REDIS_JOINT_KEYS_MAX]; /* each key's share of `read_size` */
+};
+
+void redis_order_note_size(const struct redis_step *step, size_t size)
+{
+    size_t *average = &step->root->session->old_sizes[step->action.change != CHANGE_NONE];
+
+    if (step->key.size > 0 && !step->is_weighed && !redis_step_overwrites(step))
+        *average = (15 * *average + size) / 16;
+}
+
+static size_t expected_size(const struct redis_step *step)
+{
+    if (step->is_weighed || redis_step_overwrites(step))
+        return step->old_size;
+    return step->root->session->old_sizes[step->action.change != CHANGE_NONE];
+}
+
+static void weigh(struct weight *weight, const struct redis_step *step, size_t old_size)
+{
+    size_t *share = &weight->read_sizes[step->place];
+
+    if (!weight->has_key[step->place]) {
+        weight->has_key[step->place] = true;
+        weight->size += old_size;
+        *share = old_size > FREE_SIZE_MAX ? old_size : 0;
+        weight->read_size += *share;
+    }
+    /* A SETNX that finds a value only reads it. */
+    if (step->action.change == CHANGE_NONE || (step->action.conditions & IF_ABSENT && *share > 0))
+        return;
+    weight->read_size -= *share;
+    *share = 0;
+    weight->writes += weight->last_writer != step->root;
+    weight->last_writer = step->root;
+}
+
+static size_t budget_of(const struct weight *weight, enum redis_run_kind kind)
+{
+    if (kind == RUN_READS)
+        return SNAPSHOT_BUDGET;
+    return (size_t)BUDGET_PER_SYNC * (MAX(weight->writes, COMMIT_SYNCS) - COMMIT_SYNCS);
+}
+
+/* It is lenient, so that a run is not read twice only because its prediction was a little low. */
+bool redis_run_is_heavy(const struct redis_run *run)
+{
+    struct weight weight = {0};
+    const struct redis_step *step;
+
+    TAILQ_FOREACH(step, &run->steps, link)
+    {
+        weigh(&weight, step, step->old_size);
+    }
+    return weight.read_size > 2 * budget_of(&weight, run->kind) + BUDGET_PER_SYNC;
 }
 
 /* --- runs --- */
@@ -209,19 +286,32 @@ static bool stays_apart(const struct redis_command *root)
            root->wanted > 0;
 }
 
-/* Adds later commands to a draft that has the first one, unless they are too few to gain by it. */
+static void weigh_command(struct weight *weight, const struct redis_step *first)
+{
+    for (const struct redis_step *step = first; step; step = next_of_root(step))
+        weigh(weight, step, expected_size(step));
+}
+
+/* Adds later commands to a draft that has the first one, unless they are too few to gain by it. It
+ * looks beyond a command that exceeds the budget, because later writes may make up for that. */
 static void extend(const struct redis_session *session, struct draft *draft, struct draft_key *keys)
 {
-    struct draft best = *draft;
+    struct draft best = *draft, longer = *draft;
+    struct weight weight = {0};
     struct redis_step *next;
 
-    while (!stays_apart(best.last->root) && (next = TAILQ_NEXT(best.last, link)) &&
+    weigh_command(&weight, TAILQ_FIRST(&session->backlog));
+    while (!stays_apart(longer.last->root) && (next = TAILQ_NEXT(longer.last, link)) &&
            !stays_apart(next->root)) {
-        struct draft longer = best;
+        const struct draft shorter = longer;
 
-        if (!add_command(&longer, keys, next) || !is_worth_it(session, &best, &longer))
+        if (!add_command(&longer, keys, next) || !is_worth_it(session, &shorter, &longer))
             break;
-        best = longer;
+        weigh_command(&weight, next);
+        if (weight.size > OLD_SIZE_MAX)
+            break;
+        if (weight.read_size <= budget_of(&weight, kind_of(&longer)))
+            best = longer;
     }
     if (best.cost >= (kind_of(&best) == RUN_CHANGES ? CHANGES_COST_MIN : PLAIN_COST_MIN))
         *draft = best;
@@ -246,7 +336,7 @@ static void send_run(struct redis_session *session, const struct draft *draft,
         step = TAILQ_FIRST(&session->backlog);
         TAILQ_REMOVE(&session->backlog, step, link);
         TAILQ_INSERT_TAIL(&run->steps, step, link);
-        run->alone |= step->alone || step->root->apart;
+        run->alone |= step->alone || step->is_weighed || step->root->apart;
     } while (step != draft->last);
     LIST_INSERT_HEAD(&session->runs, run, in_session);
     run->piece_of = step->root->in_pieces ? step->root : NULL;

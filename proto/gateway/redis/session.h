@@ -79,10 +79,12 @@ struct redis_step {
     bool taken;    /* the key's current turn includes this step */
     bool held;     /* its conditions held */
     bool saw_value;
-    bool in_backlog;     /* it is in its connection's backlog or run, and not in its key's queue */
-    uint8_t place;       /* the index of its key in its run, and then in its joint turn */
-    bool refused;        /* it has been counted as a refusal */
-    bool postponed;      /* it has left the queue until there is room for its answer */
+    bool in_backlog; /* it is in its connection's backlog or run, and not in its key's queue */
+    uint8_t place;   /* the index of its key in its run, and then in its joint turn */
+    bool refused;    /* it has been counted as a refusal */
+    bool postponed;  /* it has left the queue until there is room for its answer */
+    bool is_weighed; /* its run was too heavy, and has found that its key has `old_size` */
+    size_t old_size;
     uint64_t give_up_us; /* when it stops retrying after conflicts; 0 until its first conflict */
     struct buffer answer;
 };
@@ -153,6 +155,8 @@ struct redis_session {
     unsigned queued_steps;       /* how many steps with a key have gone to their queues */
     struct buffer busy_key;      /* the key of those steps; empty if they may have several */
     unsigned credit;
+    /* The average size of the values that its recent reads [0] and changes [1] have found. */
+    size_t old_sizes[2];
     bool lost; /* its last run that could have a conflict has had one */
     /* Whether steps have ended since it last had nothing under way, whether the cluster has failed
      * one of them, and how often in a row that has happened. */
@@ -228,6 +232,8 @@ void redis_order_open(struct redis_session *session);
 void redis_order_close(struct redis_session *session);
 void redis_order_add(struct redis_command *root, struct redis_step *step);
 void redis_order_send(struct redis_session *session); /* sends on the steps whose time has come */
+/* Notes the size of the value that a step has found, to predict those of the next steps. */
+void redis_order_note_size(const struct redis_step *step, size_t size);
 
 /* step.c. Whether the tests of an MSETNX with several keys have all held. */
 bool redis_found_all_absent(const struct redis_command *command);

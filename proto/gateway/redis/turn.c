@@ -183,6 +183,7 @@ static void apply_step(struct redis_turn *turn, struct redis_step *step)
     struct redis_command *root = step->root;
     size_t size = turn->read.result.size;
 
+    redis_order_note_size(step, turn->state.value.size);
     redis_step_apply(step, &turn->state, turn->version, &turn->script_us);
     size = step->action.answer == ANSWER_SCRIPT ? MAX(size, turn->state.value.size) : size;
     if (turn->state.changed && size > SHORT_VALUE_SIZE && !turn->payer) {

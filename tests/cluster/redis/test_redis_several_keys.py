@@ -178,7 +178,7 @@ def test_large_values_are_deleted_without_a_commit_unless_that_must_be_atomic(cl
     assert count_calls(3, MIB, ['del', *names_of(100)]) == (1, 1)
     assert count_calls(3, MIB, ['del', *names_of(300)]) == (1, 0)
     assert count_calls(17, MIB, ['del', *names_of(17)]) == (1, 0)
-    assert count_calls(3, MIB, *(['del', name] for name in names_of(10))) == (0, 0)
+    assert count_calls(10, MIB // 2, *(['del', name] for name in names_of(10))) == (0, 0)
 
 
 def test_pieces_go_side_by_side_and_no_later_command_overtakes_one(cluster: Cluster) -> None:
@@ -245,6 +245,52 @@ def test_a_pipeline_goes_in_commits_and_snapshots_unless_the_flag_is_given(clust
         assert redis.pipeline(*(['get', name] for name in names)) == [name.encode() for name in names]
         assert len(proxy.heard(COMMIT)) <= most and len(proxy.heard(SNAPSHOT)) <= most
         assert not most or len(proxy.heard('register_put') + proxy.heard('register_get')) <= most
+
+
+def test_a_pipeline_locks_large_values_only_where_that_saves_syncs(cluster: Cluster) -> None:
+    node, proxy, gateway = start_behind_proxy(cluster, '--timeout-ms', '60000')
+    pages, page, counters = names_of(120, 'page'), bytes(30_000), names_of(5)
+    assert set(gateway.connect().pipeline(*(['set', name, page] for name in pages))) == {'OK'}
+    node.call('register_put', 'redis', 'large', bytes(500_000))
+
+    def send(commands: list[list[Any]]) -> tuple[list[Any], list[Any]]:
+        """Returns the answers, and the items of the commits that have a page or the large value."""
+        redis = gateway.connect()
+        # A new connection begins only a few commands at once.
+        assert set(redis.pipeline(*['ping'] * 200)) == {'PONG'}
+        proxy.requests.clear()
+        answers = redis.pipeline(*commands)
+        assert len(proxy.heard('register_get')) < 2 * len(commands)
+        return answers, [item for items, _ in proxy.heard(COMMIT) for item in items
+                         if 'page' in str(item) or 'large' in str(item)]
+
+    answers, locked = send([['get', name] if i % 10 else ['set', 'k0', 0] for i, name in enumerate(pages)])
+    assert answers == (['OK'] + [page] * 9) * 12 and not locked
+    assert send([['setnx', name, 1] for name in pages]) == ([0] * 120, [])
+    answers, locked = send([['get', 'large'], *(['incr', name] for name in counters)])
+    assert answers == [bytes(500_000)] + [1] * 5 and not locked
+
+    redis = gateway.connect()
+    for _ in range(2):
+        proxy.requests.clear()
+        assert redis.pipeline(*(['get', name] for name in pages[:30])) == [page] * 30
+    assert all(len(names) <= 5 for names, *_ in proxy.heard(SNAPSHOT))
+
+    answers, _ = send([command for name in pages for command in (['get', name], ['incr', 'hits'])])
+    assert answers == [answer for i in range(120) for answer in (page, i + 1)]
+    assert len(proxy.heard(COMMIT) + proxy.heard('register_add')) <= 20
+    assert send([['del', name] for name in pages])[0] == [1] * 120
+    assert len(proxy.heard(COMMIT) + proxy.heard('register_delete')) <= 20
+
+
+def test_a_run_gets_shorter_even_if_only_a_script_needs_the_old_values(cluster: Cluster) -> None:
+    (node,), gateway = start(cluster, names='a')
+    names = names_of(6)
+    for name in names:
+        node.call('register_put', 'redis', name, bytes(MIB // 2))
+    script = "return redis.call('incr', KEYS[1])"
+    commands = [command for name in names for command in (['set', name, 1], ['eval', script, 1, name])]
+    assert gateway.connect().pipeline(*commands) == ['OK', 2] * 6
 
 
 def test_a_refused_run_is_repeated_command_by_command(cluster: Cluster) -> None:
