@@ -148,13 +148,18 @@ void phases_begin_unlocks(struct requests *requests, struct transaction *txn)
 
 /* --- ending them. Each function returns whether it has begun another phase. --- */
 
-/* A purge could hide a put and a delete between the two peeks, but it takes three epochs. */
+/* A purge could hide a put and a delete between the two peeks, but it takes three epochs. Locks
+ * store the values again, so a snapshot that has only met a new epoch begins afresh, once. */
 static bool end_peeks(struct requests *requests, struct transaction *txn)
 {
     if (txn->failed)
         return false;
     if (txn->phase == TRANSACTION_PEEKS && txn->count > 1) {
         begin_peeks(requests, txn, TRANSACTION_PEEKS_AGAIN);
+    } else if (!txn->changed && !txn->began_afresh && epoch_now(requests) != txn->base.epoch) {
+        txn->began_afresh = true;
+        txn->base.epoch = epoch_now(requests);
+        begin_peeks(requests, txn, TRANSACTION_PEEKS);
     } else if (txn->changed || epoch_now(requests) != txn->base.epoch) {
         begin_locks(requests, txn);
     } else {

@@ -33,6 +33,7 @@ enum transaction_outcome {
  *     a commit                 LOCKS -> DECIDES -> UNLOCKS -> FORGETS
  *     its next attempt         UNLOCKS -> LOCKS
  *     a snapshot               PEEKS -> PEEKS_AGAIN, and after a change as a commit
+ *     after a new epoch, once  PEEKS_AGAIN -> PEEKS
  *     an asker                 ASKS -> UNLOCKS
  *     a finisher               UNLOCKS -> FORGETS
  *     a looker                 LOOKS */
@@ -87,6 +88,7 @@ struct transaction {
     struct rpc_request request;
     struct buffer block; /* the items point into it */
     bool changed;        /* one of its registers has differed between the two peeks */
+    bool began_afresh;   /* it has repeated its peeks because of a new epoch */
     bool in_doubt;       /* one of this node's attempts may have committed, or may still do so */
     bool excused;        /* if it fails, that is its client's fault (blame.h) */
     uint64_t begun_us, deadline_ms;

@@ -289,8 +289,12 @@ const struct scenario scenarios_transactions[] = {
      SCRIPT(HALF_READ "A hold peek x; B commit put x, put y; wait 30; A release peek y; wait 50;"
                       "B commit erase x, put y; wait 30; A release peek x; succeeds 0;")},
     /* The delete makes an epoch begin. No purge can follow, because A still has a peek open. */
-    {"transactions_snapshot_locks_after_an_epoch",
+    {"transactions_snapshot_peeks_afresh_after_an_epoch",
      SCRIPT("A single put z; A single erase z; A hold confirm y;" HALF_READ
+            "wait 1000; A release peek y; succeeds 0;")},
+    {"transactions_snapshot_locks_after_two_epochs",
+     SCRIPT("A single put z; A single erase z; A hold confirm y;" HALF_READ
+            "wait 1000; A hold peek x; A release peek y; wait 30; A hold peek y; A release peek x;"
             "wait 1000; A release peek y; B locked x; A release confirm y; succeeds 0;")},
     {"transactions_snapshot_loses_its_lock",
      SCRIPT("A hold confirm y;" HALF_READ "B single put x; A release peek y; B locked x;"
