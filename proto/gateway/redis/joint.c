@@ -373,26 +373,33 @@ static void note_sizes(const struct redis_joint *joint)
     }
 }
 
-/* Marks the runs that would store too much again, and returns whether there are any. Their next
- * runs go by the sizes that were found, and share no joint turn, so they will fit. */
-static bool mark_heavy_runs(struct redis_joint *joint)
+static bool is_heavy(const struct redis_joint *joint)
 {
-    struct redis_step *step;
-    struct redis_run *run;
-    bool found = false;
+    const struct redis_run *run;
 
     TAILQ_FOREACH(run, &joint->runs, link)
     {
-        if (joint->read_size <= REDIS_JOINT_SIZE_MAX &&
-            (has_one_command(run) || !redis_run_is_heavy(run)))
-            continue;
-        found = true;
+        if (!has_one_command(run) && redis_run_is_heavy(run))
+            return true;
+    }
+    return joint->read_size > REDIS_JOINT_SIZE_MAX;
+}
+
+/* The next runs go by the sizes that were found, and share no joint turn, so they will fit. */
+static void shorten(struct redis_joint *joint)
+{
+    struct redis_step *step;
+    struct redis_run *run;
+
+    joint->keys->answered_us = joint->keys->gateway->now_us;
+    TAILQ_FOREACH(run, &joint->runs, link)
+    {
         TAILQ_FOREACH(step, &run->steps, link)
         {
             step->is_weighed = true;
         }
     }
-    return found;
+    end(joint);
 }
 
 static void take_get(struct gateway_call *call, struct shoal_reply *reply)
@@ -424,12 +431,10 @@ static void take_get(struct gateway_call *call, struct shoal_reply *reply)
         return;
     }
     note_sizes(joint);
-    if (!mark_heavy_runs(joint)) {
+    if (is_heavy(joint))
+        shorten(joint);
+    else
         apply(joint);
-        return;
-    }
-    joint->keys->answered_us = joint->keys->gateway->now_us;
-    end(joint);
 }
 
 static void take_snapshot(struct redis_joint *joint, struct shoal_reply *reply)

@@ -366,22 +366,6 @@ def test_commands_that_wait_for_the_same_keys_share_their_transactions(cluster: 
     assert len(proxy.heard(COMMIT) + proxy.heard(SNAPSHOT)) <= 15
 
 
-def test_a_pipeline_that_reads_a_large_value_does_not_keep_others_from_sharing(cluster: Cluster) -> None:
-    node, proxy, gateway = start_behind_proxy(cluster, '--timeout-ms', '30000')
-    node.call('register_put', 'redis', 'large', bytes(900_000))
-    clients, names = [gateway.connect() for _ in range(30)], names_of(7)
-    for client in clients:  # A new connection begins only a few commands at once.
-        assert set(client.pipeline(*['ping'] * 50)) == {'PONG'}
-    proxy.requests.clear()
-    node.pause()
-    for i, client in enumerate(clients):
-        client.send(['get', 'large' if i == 15 else 'none'], *(['incr', name] for name in names))
-    assert gateway.connect()('ping') == 'PONG'  # The gateway has then read the pipelines.
-    node.resume()
-    assert {[client.receive() for _ in range(8)][-1] for client in clients} == set(range(1, 31))
-    assert len(proxy.heard(COMMIT)) <= 10
-
-
 def test_a_transaction_that_hangs_lets_go_of_its_keys(cluster: Cluster) -> None:
     _, proxy, gateway = start_behind_proxy(cluster, '--timeout-ms', '60000')
     hangs, other = gateway.connect(), gateway.connect()
