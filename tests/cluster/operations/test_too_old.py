@@ -139,8 +139,10 @@ def test_a_given_up_member_stays_out_until_it_is_upgraded(cluster: Cluster) -> N
     wait_purged(others, 20)
     victim.start()
     wait_until('it has learned that it is out', refuses)
-    wait_advice(others[0], 'Upgrade it, and it rejoins by itself')
-    wait_until('nothing else is advised', lambda: TOO_OLD not in str(others[0].status()['advice']))
+    wait_until('it waits to be taken back', lambda: 'waits until the members take it back' in victim.log())
+    wait_until('only its upgrade is advised',
+               lambda: TOO_OLD not in (said := str(others[0].status()['advice']))
+               and 'Upgrade it, and it rejoins by itself' in said)
     switch(victim, SHOALD)
     wait_returned(victim, nodes)
     assert present(victim, 40, r='all') == [*range(20, 40)]
