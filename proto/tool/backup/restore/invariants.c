@@ -338,6 +338,13 @@ static bool may_hide_mix(const struct invariants *invariants, const struct mix *
            invariants->token_is_limited || may_have_imported_others(invariants);
 }
 
+static bool leaves_out_keys(const struct invariants *invariants)
+{
+    const struct selection *selection = &invariants->sweep->selection;
+
+    return (is_copy(invariants) ? selection->prefix : selection->bucket).size > 0;
+}
+
 static enum verdict judge(const struct invariants *invariants, struct mix *mix)
 {
     bool good = compare(invariants, SELECTED, mix);
@@ -345,14 +352,12 @@ static enum verdict judge(const struct invariants *invariants, struct mix *mix)
     if (good && !has_old(mix))
         return NO_MIX;
     if (good && !is_mixed(mix) && !mix->met_damage) {
-        const struct selection *selection = &invariants->sweep->selection;
-
         /* No comparison would notice a bucket that another backup leaves without registers. */
         if (invariants->choice_varies && fills_new_cluster(invariants, mix))
             return OTHER_BACKUPS;
         if (may_hide_mix(invariants, mix))
             return LACKS_BUCKETS;
-        if ((is_copy(invariants) ? selection->prefix : selection->bucket).size > 0)
+        if (leaves_out_keys(invariants))
             good = compare(invariants, OTHERS, mix);
     }
     if (mix->met_damage)
