@@ -13,8 +13,9 @@ changed files, unless you pass --analyse-all. With --changed, the other checks a
 too. A file counts as changed if your working tree or the last commit has changed it. To include all
 commits since a base, name that base in TESTS_BASE, such as TESTS_BASE=origin/main.
 
-~/.cache/shoal-lint records which files have passed clang-tidy, for all clones. A file is checked again
-when it, a header that it includes, its flags, .clang-tidy or this script has changed.
+~/.cache/shoal-lint records which files have passed clang-tidy, clang-format and flake8, for all clones. A
+file is checked again when it, the linter's settings or this script has changed. For clang-tidy, the file's
+flags and the headers that it includes count too.
 """
 import concurrent.futures
 import functools
@@ -52,27 +53,42 @@ def c_files():
     return sorted(str(path.relative_to(ROOT)) for path in files)
 
 
+def text_stamp(path: str) -> pathlib.Path:
+    """This file exists if the source has passed clang-format or flake8, which read no other source."""
+    inputs = pathlib.Path(__file__), ROOT / '.clang-format', ROOT / path
+    hashes = [read_source(each)[0] for each in inputs]
+    return PASSED / hashlib.sha256(b''.join([*hashes, path.encode()])).hexdigest()
+
+
+def unstamped(files: list[str]) -> list[str]:
+    return [path for path in files if not text_stamp(path).exists()]
+
+
 def misformatted(files: list[str]) -> list[str]:
     """Starting clang-format takes longer than a file does, so only a failed list is split."""
-    if run(['clang-format-22', '--dry-run', '-Werror', *files]).returncode == 0:
+    if not files or run(['clang-format-22', '--dry-run', '-Werror', *files]).returncode == 0:
         return []
     half = len(files) // 2
     return misformatted(files[:half]) + misformatted(files[half:]) if half else files
 
 
-def script_checks(only: set[str] | None) -> list[list[str]]:
-    """The linters' commands. A script's suffix or first line tells its language."""
+def scripts(only: set[str] | None) -> tuple[list[str], list[str]]:
+    """Returns those in Python, and those for a shell. A script's suffix or first line tells its language."""
     files = sorted(path for folder in [*FOLDERS, '.ci']
                    for path in (ROOT / folder).rglob('*')
                    if path.is_file() and 'node_modules' not in path.parts
                    and (only is None or str(path.relative_to(ROOT)) in only))
-    python = [str(path) for path in files
+    python = [str(path.relative_to(ROOT)) for path in files
               if path.suffix == '.py' or re.match(rb'#!.*\bpython3\b', path.read_bytes())]
     shell = [str(path) for path in files
              if path.suffix == '.sh' or re.match(rb'#!.*\b(ba)?sh\b', path.read_bytes())]
+    return python, shell
+
+
+def script_checks(python: list[str], shell: list[str]) -> list[list[str]]:
     checks = ((['flake8', '--max-line-length=110'], python),
               (['shellcheck', '--format=gcc', '--external-sources'], shell))
-    return [[*command, *scripts] for command, scripts in checks if scripts]
+    return [[*command, *files] for command, files in checks if files]
 
 
 def check_script(command: list[str]) -> tuple[bool, str]:
@@ -204,7 +220,8 @@ def main():
     analysed = {path for path in linted
                 if not path.startswith('tests/') and ('--analyse-all' in sys.argv or path in changed)}
     runs = tidy_runs(commands, analysed, []) + tidy_runs(commands, linted - analysed, WITHOUT_ANALYSER)
-    unformatted = misformatted(files) if files else []
+    python, shell = scripts(only)
+    unformatted = misformatted(unstamped(files))
 
     failed = len(forgotten) + len(unformatted)
     for path in forgotten:
@@ -214,12 +231,15 @@ def main():
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         others = pool.submit(check_other_languages, build, only)
         checks = [pool.submit(check_tidy, build, stamps, flags) for stamps, flags in runs]
-        checks += [pool.submit(check_script, command) for command in script_checks(only)]
+        checks += [pool.submit(check_script, command) for command in script_checks(unstamped(python), shell)]
         for check in checks:
             good, output = check.result()
             if not good:
                 failed += 1
                 print('\n'.join(output.splitlines()[:LINES_SHOWN]))
+    if not failed:
+        for path in files + python:
+            text_stamp(path).touch()
     print(f'lint has checked the format of {len(files)} C files, run clang-tidy on {len(linted)} of them, '
           'and run the linters of the other languages')
     return 1 if failed else others.result()

@@ -62,3 +62,19 @@ def test_only_listed_functions_may_be_too_complex(tmp_path, file, function, exit
     (tmp_path / 'tests/complex_functions.txt').write_text('# new.c old\n\nold.c old\n')
     stamp = tmp_path / 'stamp'
     assert lint.check_tidy(tmp_path / 'build', {file: stamp}, [])[0] == stamp.exists() == passes
+
+
+@pytest.mark.parametrize('changed, again', [('a.c', ['a.c']), ('.clang-format', ['a.c', 'b.py'])])
+def test_a_file_that_has_passed_is_checked_again_after_a_change(tmp_path, changed, again):
+    lint = load('tests/lint.py')
+    lint.ROOT = lint.PASSED = tmp_path
+    files = ['a.c', 'b.py']
+    for name in '.clang-format', *files:
+        (tmp_path / name).write_text('old')
+    assert lint.unstamped(files) == files
+    for name in files:
+        lint.text_stamp(name).touch()
+    assert lint.unstamped(files) == []
+    (tmp_path / changed).write_text('new')
+    lint.read_source.cache_clear()
+    assert lint.unstamped(files) == again
