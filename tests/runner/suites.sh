@@ -8,8 +8,12 @@
 #
 # The timeouts in meson.build files are for tests that hang. With other work on the machine, a test
 # may take several times as long, so they are multiplied.
-meson_test=(env "ASAN_OPTIONS=quarantine_size_mb=16:malloc_context_size=8:${ASAN_OPTIONS-}"
-    meson test --no-rebuild --print-errorlogs --num-processes "$jobs" --timeout-multiplier 4)
+asan_options=quarantine_size_mb=16:malloc_context_size=8:${ASAN_OPTIONS-}
+meson_command=(meson test --no-rebuild --print-errorlogs --num-processes "$jobs" --timeout-multiplier 4)
+
+# Looking for uses of a stack frame after its function has returned takes two fifths of these tests' time.
+# So only the suite `slow-sanitized` does that for them. The tests of real processes always do.
+meson_test=(env "ASAN_OPTIONS=detect_stack_use_after_return=0:$asan_options" "${meson_command[@]}")
 
 # Sanitizers make a test four times as slow, so the slow tests have suites of their own, in another
 # build. Only for measuring coverage must all tests run in the same build.
@@ -109,8 +113,8 @@ suite_slow_sanitized()
 {
     local status=0
     local -x TESTS_SEED=$new_seed
-    meson_counted build/test/meson-logs/slow.json "${meson_test[@]}" -C build/test --suite slow \
-        --suite series --logbase slow || status=1
+    meson_counted build/test/meson-logs/slow.json env "ASAN_OPTIONS=$asan_options" "${meson_command[@]}" \
+        -C build/test --suite unit --suite sim --logbase slow || status=1
     BUILD=build/test pytest_all "$slow_cases" --numprocesses "$jobs" || status=1
     BUILD=build/test pytest_marked timed -m "$timed_cases" || status=1
     BUILD=build/test pytest_marked memory -m 'memory and not timed' && return "$status"

@@ -180,6 +180,7 @@ schedule.add({ submitted: time, deadline: time + 100, expire: () => process.exit
 """
 
 
+@pytest.mark.nightly
 def test_values_are_encoded_as_a_library_does_it():
     execute(PACKAGE, 'node', '--input-type=module', '-e', CODEC)
 

@@ -244,6 +244,7 @@ def test_backups_during_a_move_are_whole(cluster):
 # --- regions ---
 
 
+@pytest.mark.nightly
 def test_backups_are_whole_in_three_regions_and_marked_in_one_that_is_cut_off(cluster):
     with delaying(cluster, 5) as wan:
         (eu, *_), (us, *_), _ = wan.form('eu', 'us', 'ap', partitions=16)

@@ -110,6 +110,7 @@ def check_follower_of_registers(node, release):
 
 
 @pytest.mark.one_loop('a change of loops copies the store, so its checkpoint is not used')
+@pytest.mark.slow
 def test_clients_find_every_value_and_an_old_context_still_works(cluster):
     for release in RELEASES:
         nodes = unpacked(cluster, release)

@@ -32,6 +32,7 @@ def snapshot(node, keys):
     return [each['value'] for each in node.call('register_snapshot', [item(key) for key in keys])['results']]
 
 
+@pytest.mark.nightly
 def test_no_reader_fails_or_shows_a_wrong_value_beside_busy_commits(cluster):
     def check(read):
         least = outcomes['ok']
@@ -110,6 +111,7 @@ def test_a_token_must_cover_every_bucket_and_pays_for_every_item(cluster):
         assert answer.details['reason'] == 'rate_limit' and answer.details['retry_after_ms'] > 10000, answer
 
 
+@pytest.mark.nightly
 def test_the_limits_are_exact(cluster):
     def puts(sizes):
         return [item(f'k{i}', put=bytes([i]) * size) for i, size in enumerate(sizes)]

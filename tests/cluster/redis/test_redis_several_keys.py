@@ -7,6 +7,8 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 from harness.backups import Backups
 from harness.changes import repeating
 from harness.cluster import Cluster, Node, shoal, wait_until, wait_voting
@@ -397,6 +399,7 @@ def test_clients_with_different_tokens_or_databases_share_no_transaction(cluster
     assert [clients[3]('get', name) for name in names_of(3, 'own')] == [b'0', None, None]
 
 
+@pytest.mark.nightly
 def test_backups_beside_a_gateway_s_transactions_are_whole_and_unmarked(cluster: Cluster) -> None:
     nodes, gateway = start(cluster)
     backups, names, numbers = Backups(cluster, nodes[0]), names_of(5), itertools.count()
