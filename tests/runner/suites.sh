@@ -12,7 +12,7 @@ asan_options=quarantine_size_mb=16:malloc_context_size=8:${ASAN_OPTIONS-}
 meson_command=(meson test --no-rebuild --print-errorlogs --num-processes "$jobs" --timeout-multiplier 4)
 
 # Looking for uses of a stack frame after its function has returned takes two fifths of these tests' time.
-# So only the suite `slow-sanitized` does that for them. The tests of real processes always do.
+# So only the suite `slow-sanitized` does that for them. The suites `cluster` and `upgrade` always do.
 meson_test=(env "ASAN_OPTIONS=detect_stack_use_after_return=0:$asan_options" "${meson_command[@]}")
 
 # Sanitizers make a test four times as slow, so the slow tests have suites of their own, in another
