@@ -28,7 +28,8 @@ def publish(package, directory):
                     ignore=shutil.ignore_patterns('node_modules'))
     execute(directory, 'sh', '-c', 'git init && git add . && '
             'git -c user.name=test -c user.email=test@localhost commit -m test')
-    commands = re.findall(r'^    ((?:git |npm |pip |\w+=\$).*)', (package / 'README.md').read_text(), re.M)
+    manual = (package / 'README.md').read_text().replace('&&\n', '&& ')  # A command may have several lines.
+    commands = re.findall(r'^    ((?:git |npm |pip |\w+=\$).*)', manual, re.M)
     return [command.replace('URL', directory.as_uri()) for command in commands]
 
 
