@@ -29,7 +29,8 @@ same((await api.getKey(at)).status, 404)
 
 same((await api.putRegister({ ...at, body: new Blob(['9007199254740993']), ifNoneMatch: '*' })).status, 204)
 same((await api.putRegister({ ...at, body, ifNoneMatch: '*' })).status, 412)
-const sum = await done<api.State>(api.addToRegister({ ...at, body: { add: 2 } }))
+const idempotencyKey = 'none' // This program repeats no request.
+const sum = await done<api.State>(api.addToRegister({ ...at, idempotencyKey, body: { add: 2 } }))
 same(sum.count, '9007199254740995')
 same((await api.getRegister({ ...at, ifNoneMatch: `"${sum.version}"` })).status, 304)
 same((await api.touchRegister({ ...at, ttlMs: 600000 })).status, 204)
@@ -50,7 +51,7 @@ same((await done<api.Page>(api.listKeys({ bucket: 'feed', prefix: '2' }))).entri
 
 const jam = { bucket: 'stock', key: 'jam' }
 same((await api.commit({ body: { items: [{ ...jam, put: '1', if_absent: true }] } })).status, 204)
-same((await api.commit({ body: { items: [{ ...jam, add: -2, min: 0 }] } })).status, 409)
+same((await api.commit({ idempotencyKey, body: { items: [{ ...jam, add: -2, min: 0 }] } })).status, 409)
 same((await done<api.Results>(api.snapshot({ body: { items: [jam] } }))).results[0].value, '1')
 
 const index = { bucket: 'tickets', field: ['status', 'tags[]'] }
