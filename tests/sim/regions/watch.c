@@ -11,6 +11,7 @@ enum {
     BURST_S = 2,         /* of wan_rate, that a node may fetch at once */
     ROUNDING_MS = 2,     /* of the lag */
     CALL_MS_MAX = 15000, /* a link that is silent for so long must have been given up */
+    SILENT_US = 100000,  /* SILENT_MS of node/requests/regions/relays.c */
     REQUESTS_MAX = 100,  /* of a loop; hasty clients have fewer */
 };
 
@@ -95,8 +96,19 @@ void regions_on_frame(struct sim_cluster *cluster, unsigned from, unsigned to, s
     }
 }
 
-/* Every acknowledged put must have crossed, and no attempt twice. A get at a wide level may send
- * its result across once. */
+/* A wide write also goes to the site's next owner each time that its relay stays silent. That needs
+ * no fault, because the pages of wide scans can fill the line for long enough. */
+static unsigned repeats_max(const struct sim_cluster *cluster, const struct op *op, unsigned site)
+{
+    const uint64_t round_trip_us = 2ULL * cluster->network.lines[op->reach.site][site].delay_us;
+
+    if (op->state != OP_DONE || op->reach.site == site || !rpc_quorum_is_wide(op->reach.quorum))
+        return 0;
+    return (unsigned)((op->end_us - op->begin_us) / (SILENT_US + 2 * round_trip_us));
+}
+
+/* Every acknowledged put must have crossed, and no attempt twice unless its relay was silent. A get
+ * at a wide level may send its result across once. */
 static void check_crossings(struct sim_cluster *cluster, unsigned key, unsigned site)
 {
     const struct ledger *ledger = &cluster->checker.ledger;
@@ -112,6 +124,7 @@ static void check_crossings(struct sim_cluster *cluster, unsigned key, unsigned 
         least += op->kind == OP_PUT && op->state == OP_DONE && op->attempts == 1 &&
                  op->reach.site != site && ledger->values[op->value].mint_count > 0;
         most += op->attempts - (op->state == OP_DONE && op->reach.site == site);
+        most += repeats_max(cluster, op, site);
     }
     if (relayed < least || relayed > most) {
         checker_broken(&cluster->checker, PROMISE, (int)key,
