@@ -8,6 +8,7 @@ import random
 import pytest
 
 from harness.cluster import Refused, mounted, wait_until
+from harness.faults import Faults
 from harness.file_systems import cut_power, run, take_blocks
 
 # For each: the command that makes it, its size in MiB, and whether it gets zeroes.
@@ -26,6 +27,7 @@ class Volume:
         run(*make.split(), '-q', self.image)
         self.node, self.values = cluster.add('a', segment_bytes='1 MiB', loops=1), {}
         self.node.settings['data_dir'] = self.place / 'data'
+        self.faults = Faults(self.node)
         self.boot()
 
     def boot(self):
@@ -54,6 +56,9 @@ class Volume:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_RANDOM)  # A cached hole counts as data.
             return hole - len(os.pread(file.fileno(), hole, 0).rstrip(b'\0'))
 
+    def most_zeroes(self, count, size, **options):
+        return max(self.put(1, size, **options) or self.zeroes_ahead() for _ in range(count))
+
     def journal_commits(self):
         device = os.stat(self.place).st_dev
         name = pathlib.Path(f'/sys/dev/block/{os.major(device)}:{os.minor(device)}').resolve().name
@@ -79,13 +84,18 @@ def test_few_syncs_commit_the_journal_also_between_gets_and_after_a_start(volume
 
 @pytest.mark.parametrize('kind', FILE_SYSTEMS)
 def test_only_small_synced_writes_get_zeroes_and_only_where_that_helps(volume):
-    def most_zeroes(count, size, **options):
-        return max(volume.put(1, size, **options) or volume.zeroes_ahead() for _ in range(count))
-
-    assert (most_zeroes(80, SIZE) > 128 << 10) == volume.gets_zeroes
+    assert (volume.most_zeroes(80, SIZE) > 128 << 10) == volume.gets_zeroes
     volume.put(3, 200_000)  # These use up the zeroes.
-    assert most_zeroes(6, 200_000) < 64 << 10
-    assert most_zeroes(80, SIZE, dw=0) < 64 << 10
+    assert volume.most_zeroes(6, 200_000) < 64 << 10
+    assert volume.most_zeroes(80, SIZE, dw=0) < 64 << 10
+
+
+@pytest.mark.parametrize('kind', ['ext4'])
+def test_slow_writes_get_no_zeroes_until_they_are_fast_again(volume):
+    volume.faults.write_ms = 15
+    assert volume.most_zeroes(80, SIZE) < 64 << 10
+    volume.faults.write_ms = 0
+    assert volume.most_zeroes(10, SIZE) > 128 << 10
 
 
 @pytest.mark.parametrize('kind', ['ext4', 'XFS'])  # Older kernels cannot shut btrfs down.
