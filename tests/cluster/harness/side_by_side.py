@@ -211,6 +211,7 @@ def prepared(case: Case, trees: list[Tree]) -> Iterator[tuple[list[Side], Wan]]:
         clusters = [stack.enter_context(temporary_cluster()) for _ in trees]
         wan = stack.enter_context(delaying(clusters[0], 0))
         wan.relay_clients()
+        set_delays(case, wan)  # Links that had begun without them would take them for a queue.
         sides = [Side(tree, case, cluster, wan, stack) for tree, cluster in zip(trees, clusters)]
         # Without their relay, and with slow syncs, the nodes would take long to stop in order.
         stack.callback(lambda: [node.kill() for each in clusters for node in each.nodes if node.running()])
@@ -218,7 +219,6 @@ def prepared(case: Case, trees: list[Tree]) -> Iterator[tuple[list[Side], Wan]]:
             wait_voting(side.nodes)
             side.store_what_is_read()
             side.start_callers(stack)
-        set_delays(case, wan)
         for side in sides:
             for disk in side.disks:
                 disk.sync_ms = case.world.sync_ms
