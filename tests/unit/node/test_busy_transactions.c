@@ -546,17 +546,25 @@ static void stall_all_syncs(struct fixture *f, bool stall)
     node_rig_release(&f->rig);
 }
 
-static void test_one_stall_of_many_writes_adds_little_patience(void **state)
+static void put_many_registers(struct fixture *f)
 {
-    struct fixture *f = formed(state, NULL);
     char key[16];
 
-    stall_all_syncs(f, true);
     for (unsigned i = 0; i < 90; i++) {
         (void)snprintf(key, sizeof(key), "w%u", i);
         (void)node_rig_put_register(&f->rig, i % 3, key, text("0"));
     }
     node_rig_run(&f->rig, 900);
+}
+
+static void test_one_stall_of_many_writes_adds_little_patience(void **state)
+{
+    struct fixture *f = formed(state, NULL);
+
+    /* A register's first write has a second round, whose speed would lower the mean again. */
+    put_many_registers(f);
+    stall_all_syncs(f, true);
+    put_many_registers(f);
     stall_all_syncs(f, false);
     node_rig_run(&f->rig, 3000);
     for (unsigned i = 0; i < 3; i++)
