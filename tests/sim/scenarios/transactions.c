@@ -168,9 +168,11 @@ const struct scenario scenarios_transactions[] = {
             "A begin_commit_without_id 1000 add x, add y; B locked x; B single get x;"
             "A hold lock x; A release decide y; is_refused 0; A release lock x;"
             "A B C purged_of y; A B C clock_ms 0; wait 1000; echo decide y; A snapshot get y;")},
-    /* While the clocks are ahead, the home refuses the attempt without any receipt. */
+    /* While the clocks are ahead, the home refuses the attempt without any receipt. That needs a
+     * home without a state, and a commit prepares none whose proposer is busy with a snapshot. */
     {"transactions_decide_after_clocks_go_back",
-     SCRIPT("A single put x; A hold decide y; A begin_commit add x, add y; B locked x;"
+     SCRIPT("A single put x; A hold peek y; A begin_snapshot 3000 get y; wait 10;"
+            "A hold decide y; A begin_commit add x, add y; B locked x; A release peek y;"
             "A B C clock_ms 20000; wait 100; A single get x; A B C clock_ms 0; wait 300;"
             "A release decide y; wait 500;")},
     /* B builds on A's proposal, whose own round then fails. */
