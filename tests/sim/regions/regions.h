@@ -5,7 +5,8 @@
  * (reach.h). What must never happen beside that (promise 21 of checkers/checker.h):
  *
  *  - with no faults but cuts, a local request fails, or takes as long as a round trip between sites
- *  - without faults, a write crosses to a region twice or never, or a member is suspected
+ *  - without faults, a write never crosses to a region, or twice although its relay is not silent
+ *  - without faults, a member is suspected
  *  - a node sends a write to another region other than by a relay, or keeps a hint for it
  *  - calls and requests pile up for a region that is cut off
  *  - a node fetches more from other regions than wan_rate allows

@@ -101,10 +101,12 @@ void regions_on_frame(struct sim_cluster *cluster, unsigned from, unsigned to, s
 static unsigned repeats_max(const struct sim_cluster *cluster, const struct op *op, unsigned site)
 {
     const uint64_t round_trip_us = 2ULL * cluster->network.lines[op->reach.site][site].delay_us;
+    const unsigned other_owners = MAX(op->reach.at[site].most, 1U) - 1;
 
     if (op->state != OP_DONE || op->reach.site == site || !rpc_quorum_is_wide(op->reach.quorum))
         return 0;
-    return (unsigned)((op->end_us - op->begin_us) / (SILENT_US + 2 * round_trip_us));
+    return MIN((unsigned)((op->end_us - op->begin_us) / (SILENT_US + 2 * round_trip_us)),
+               op->attempts * other_owners);
 }
 
 /* Every acknowledged put must have crossed, and no attempt twice unless its relay was silent. A get
