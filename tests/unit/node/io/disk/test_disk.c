@@ -76,7 +76,8 @@ static void test_zeroes_ahead_change_no_byte_of_the_file(void **state)
         assert_int_equal(pwrite(segment.fd, "s", 1, at), 1);
     }
     expected[0] = 'n';
-    while (segment.zeroed_to == 0) /* On a busy machine, a write may lack the time for zeroes. */
+    /* On a busy machine, a write may lack the time for zeroes. */
+    for (unsigned tries = 0; segment.zeroed_to == 0 && tries < 1000; tries++)
         assert_int_equal(segment_write(&segment, 0, bytes_of_string("n")), 0);
     assert_true(lseek(segment.fd, 0, SEEK_HOLE) > 45000);
     assert_int_equal(pread(segment.fd, found, sizeof(found), 0), SEGMENT_SIZE);
