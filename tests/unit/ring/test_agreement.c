@@ -275,6 +275,24 @@ static void test_halves_that_force_each_other_out_stay_apart(void **)
     assert_false(epoch_has_member(w.nodes[C].epoch, A + 1));
 }
 
+static void test_only_a_node_that_has_taken_an_epoch_obeys_a_request_to_rejoin(void **)
+{
+    CLEANUP(world_fini) struct world w;
+    struct agreement *node = &w.nodes[A];
+    struct announcement recall = {.flags = ANNOUNCES_RETURN};
+
+    world_init(&w, 3, 3);
+    recall.cluster = node->epoch->cluster;
+    recall.number = node->epoch->number + 2;
+    agreement_hear(node, D + 1, &recall);
+    node->is_newcomer = true;
+    agreement_step(node);
+    assert_int_equal(node->removed_in, 0);
+    node->is_newcomer = false;
+    agreement_step(node);
+    assert_int_equal(node->removed_in, recall.number);
+}
+
 /* --- random schedules ------------------------------------------------------------------------ */
 
 static unsigned draw(struct world *w, unsigned count)
@@ -428,6 +446,7 @@ int main(int argc, char **argv)
         TEST(test_giving_up_an_old_member_does_not_make_a_minority_half),
         TEST(test_new_members_side_with_the_old_member_that_stays),
         TEST(test_halves_that_force_each_other_out_stay_apart),
+        TEST(test_only_a_node_that_has_taken_an_epoch_obeys_a_request_to_rejoin),
     };
 
     if (argc > 1)
