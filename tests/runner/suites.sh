@@ -164,7 +164,7 @@ suite_upgrade()
 
 suite_compose()
 {
-    BUILD=build/quick pytest_marked compose -m 'compose and not nightly' --exitfirst
+    TESTS_KEEP_IMAGE=1 BUILD=build/quick pytest_marked compose -m 'compose and not nightly' --exitfirst
 }
 
 suite_compose_whole()

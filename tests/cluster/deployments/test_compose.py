@@ -30,6 +30,7 @@ from harness.cluster import (Client, free_port, is_free, refused, shoal, shoald,
 from harness.compose import (FILE, IMAGE, LABEL, NAMES, PAGE, PROJECT, SECOND_PAGE, TOOL, ComposeReader,
                              Container, compose_project, stamp)
 from harness.engine import ROOT, compose_command, run
+from harness.image_cache import cached_image
 from harness.manual import read, snippet
 from harness.memory_load import MEMORY_MAX, bear_crowds, load
 from harness.reader import ALIAS, TUTORIAL
@@ -44,8 +45,8 @@ UNOPTIMISED_BYTES = 500_000  # what SHOAL_BUILD_TYPE=plain may add
 
 
 @pytest.fixture(scope='module')
-def project():
-    with compose_project() as composed:
+def project(request):
+    with compose_project() as composed, cached_image(IMAGE, lambda: not request.session.testsfailed):
         yield composed
 
 
@@ -150,7 +151,7 @@ def test_a_healthy_node_is_seldom_checked(composed):
 
 def test_the_image_knows_its_commit(composed):
     if os.environ.get('TESTS_IMAGE') or not (ROOT / '.git').is_dir():
-        pytest.skip('the image was not built from a clone')
+        pytest.skip('the image was not built from a clone in this run')
     said = run('docker', 'run', '--rm', IMAGE, 'shoald', '--version').stdout
     commit = re.search(r'\b[0-9a-f]{12}\b', said)[0]
     # Later commits may have changed other files.
