@@ -46,7 +46,8 @@ UNOPTIMISED_BYTES = 500_000  # what SHOAL_BUILD_TYPE=plain may add
 
 @pytest.fixture(scope='module')
 def project(request):
-    with compose_project() as composed, cached_image(IMAGE, lambda: not request.session.testsfailed):
+    with (compose_project() as composed,
+          cached_image(IMAGE, lambda: composed.has_built and not request.session.testsfailed)):
         yield composed
 
 
@@ -106,6 +107,7 @@ def test_the_tutorial_works_as_printed_with_an_image_built_from_source(composed,
     with concurrent.futures.ThreadPoolExecutor() as pool:  # both builds begin with a wait for apt
         cart = pool.submit(composed.compose, '--profile', 'cart', 'build', 'cart')
         reader.must(reader.adapt('docker compose up --build -d'))  # in the README
+        composed.has_built = True
         assert reader.follow(TUTORIAL) > 10
     cart.result()
     composed.wait_healthy()

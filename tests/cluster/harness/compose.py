@@ -88,6 +88,7 @@ class Composed:
 
     def __init__(self, engine):
         self.engine = engine
+        self.has_built = False  # Until then, IMAGE may be that of an earlier run.
         self.command = [*compose_command(), '-p', PROJECT, '-f', FILE]
         self.nodes = [Container(number) for number in NUMBERS]
         self.writers = []

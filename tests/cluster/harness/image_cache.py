@@ -26,20 +26,21 @@ def archive_for_this_tree() -> pathlib.Path:
 
 
 @contextlib.contextmanager
-def cached_image(image: str, has_passed: Callable[[], bool]) -> Iterator[None]:
+def cached_image(image: str, is_good: Callable[[], bool]) -> Iterator[None]:
     """Loads the image, and names it in TESTS_IMAGE, if it was built from the same sources before. Otherwise
-    the tests build it, and it is kept if they have passed."""
+    the tests build it, and it is kept if `is_good` says so afterwards."""
     is_wanted = os.environ.get('TESTS_KEEP_IMAGE') and not os.environ.get('TESTS_IMAGE')
     if not is_wanted or not (ROOT / '.git').exists():
         yield
-    elif (archive := archive_for_this_tree()).exists():
-        run('docker', 'load', '--input', archive)
+        return
+    archive = archive_for_this_tree()
+    if run('docker', 'load', '--input', archive, check=False).returncode == 0:
         os.environ['TESTS_IMAGE'] = image
-        yield
-    else:
-        yield
-        if has_passed() and archive == archive_for_this_tree():  # A file may have been edited meanwhile.
+    yield
+    # A file may have been edited during the run.
+    if not os.environ.get('TESTS_IMAGE') and is_good() and archive == archive_for_this_tree():
+        with contextlib.suppress(OSError):  # The tests do not need the cache.
             CACHE.mkdir(parents=True, exist_ok=True)
             for old in CACHE.glob('image-*.tar'):
                 old.unlink()
-            run('docker', 'save', '--output', archive, image)
+            run('docker', 'save', '--output', archive, image, check=False)
