@@ -166,6 +166,18 @@ def test_a_node_of_0_15_gets_no_mark(cluster: Cluster, way: Any) -> None:
     assert take_marks(proxy) == []
 
 
+@pytest.mark.parametrize('way', [python, node_js])
+def test_an_upgraded_node_gets_the_mark_at_once(cluster: Cluster, way: Any) -> None:
+    """The library learns only from its next message that the old connection has ended."""
+    proxy, = behind_proxies(cluster, 'a')
+    pose_as_0_15(proxy)
+    with way(cluster, proxy) as commit:
+        assert commit(items_of('hot', 'take'))[0] == 'refused'
+        pose_as_0_15(proxy, False)
+        proxy.faults = {'ping': WITHHOLD}
+        assert commit(items_of('hot', 'take')) == OK
+
+
 @pytest.mark.parametrize('way', [*LIBRARIES, gateway])
 def test_an_id_of_the_caller_is_never_sent_without_its_mark(cluster: Cluster, way: Any) -> None:
     """The libraries take such a commit for a repeat. The gateway tells only about its own attempts."""
