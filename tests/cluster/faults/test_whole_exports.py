@@ -111,6 +111,8 @@ def test_the_backup_reads_only_the_selected_registers(cluster):
             node.call('register_commit', transfer(keys=['pear', 'plum']))
 
     node = open_bank(cluster)
+    # A backup gets the former state of each register that changes beside it, so these need one.
+    node.call('register_commit', transfer(keys=['pear', 'plum']))
     for bucket, key in itertools.product(['bank', 'other'], ['apple', 'berry']):
         node.call('register_put', bucket, key, f'register {bucket} {key}')
         node.call('put', bucket, key, f'plain {bucket} {key}')
