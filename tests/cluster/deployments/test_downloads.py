@@ -26,6 +26,8 @@ pytestmark = [pytest.mark.downloads, pytest.mark.timeout(3600)]
 
 VERSION = re.search(r"version: '(.*?)'", read('meson.build'))[1]
 DEBIAN_PACKAGES = {'shoal-server', 'shoal-tools', 'libshoal0.1', 'libshoal-dev', 'python3-shoal'}
+# With TESTS_ENGINE=install, the PATH later has only Debian's folders, whose Node.js is too old.
+USERS_PATH = os.environ['PATH']
 
 
 def only(folder, pattern):
@@ -213,7 +215,8 @@ def test_the_python_package_installs_and_runs(downloads, address, tmp_path, suff
     assert only(tmp_path, 'venv/lib/*/site-packages/shoal_client-*/**/LICENSE').read_text() == LICENCE
 
 
-def test_the_npm_package_installs_and_runs(downloads, address, tmp_path):
+def test_the_npm_package_installs_and_runs(downloads, address, tmp_path, monkeypatch):
+    monkeypatch.setenv('PATH', USERS_PATH)
     (tmp_path / 'first.mjs').write_text(first_program('node', 'js', address))
     (tmp_path / 'package.json').write_text('{}')
     run('npm', 'install', '--offline', downloads / f'shoal-client-{VERSION}.tgz', cwd=tmp_path)
