@@ -29,8 +29,8 @@ first_seeds=(env "TESTS_QUICK=$([[ -n $coverage && -z $quick ]] || echo 1)")
 # shellcheck disable=SC2034  # tests/run uses it.
 yielding=(--timeout-multiplier 0 --wrapper "\"$PWD/tests/yielding\"")
 
-# The tests of real processes mostly wait, so four of them share a core.
-side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 4 ? 4 * jobs : 16))}" --dist loadfile)
+# The tests of real processes mostly wait, so five of them share a core.
+side_by_side=(--numprocesses "${TESTS_WORKERS:-$((jobs < 4 ? 5 * jobs : 16))}" --dist loadfile)
 
 quick_cases='quick and not (slow or nightly or timed)'
 slow_cases="not ($quick_cases) and not (timed or memory or $own_marks)"
