@@ -74,6 +74,8 @@ void checker_written(struct checker *checker, unsigned machine, unsigned loop, u
     while ((number = ledger_value_next(&checker->ledger, bytes, &at)) != 0) {
         struct value *value = &checker->ledger.values[number];
 
+        if (ledger_value_is_cut(&checker->ledger, number, bytes, at))
+            continue;
         value->written |= bit;
         if (value->unsynced & bit) {
             value->write[machine] = MIN(value->write[machine], change);

@@ -344,6 +344,14 @@ unsigned ledger_value_next(const struct ledger *ledger, struct bytes bytes, size
     return 0;
 }
 
+bool ledger_value_is_cut(const struct ledger *ledger, unsigned value, struct bytes bytes, size_t at)
+{
+    const size_t end = at - 1 + MARK_SIZE + NUMBER_SIZE;
+    const struct bytes next = padding(ledger, value);
+
+    return next.size > 0 && end < bytes.size && bytes.data[end] != next.data[0];
+}
+
 unsigned ledger_value_find(const struct ledger *ledger, struct bytes bytes)
 {
     CLEANUP(buffer_fini) struct buffer document = {0};
