@@ -38,10 +38,10 @@ QUICK = bool(os.environ.get('TESTS_QUICK'))
 LOOPS = int(os.environ.get('TESTS_LOOPS') or 0) or None  # of each node for which its test names no number
 # Two workers of pytest can share a core, because tests mostly wait. More of them slow each other down.
 CROWDING = max(1., int(os.environ.get('PYTEST_XDIST_WORKER_COUNT', 1)) / (2 * len(os.sched_getaffinity(0))))
-# No condition is waited for longer, unless a test says so. It is usually below the nodes' timers of a
-# minute, so that such a timer cannot stand in for a quicker mechanism that is broken.
-SLOW_S = 30. * CROWDING
-REQUEST_TIMEOUT_MS = min(int(1000 * SLOW_S), 60000)  # nodes allow no more than a minute
+# No condition is waited for longer, unless a test says so. It does not exceed the nodes' timers of a
+# minute, so that such a timer can hardly stand in for a quicker mechanism that is broken.
+SLOW_S = min(30. * CROWDING, 60.)
+REQUEST_TIMEOUT_MS = int(1000 * SLOW_S)  # nodes allow no more than a minute
 ANSWER_S = 2 * SLOW_S  # for sockets, which must outlast a request's timeout
 # Begins a command line of the tool. A later --timeout-ms wins.
 TOOL = SHOAL, '--timeout-ms', str(REQUEST_TIMEOUT_MS)
