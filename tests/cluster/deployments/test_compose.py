@@ -46,8 +46,11 @@ UNOPTIMISED_BYTES = 500_000  # what SHOAL_BUILD_TYPE=plain may add
 
 @pytest.fixture(scope='module')
 def project(request):
-    with (compose_project() as composed,
-          cached_image(IMAGE, lambda: composed.has_built and not request.session.testsfailed)):
+    def has_passed():
+        return (composed.has_built and not request.session.testsfailed and
+                request.session.exitstatus != pytest.ExitCode.INTERRUPTED)
+
+    with compose_project() as composed, cached_image(IMAGE, has_passed):
         yield composed
 
 
