@@ -175,7 +175,7 @@ def test_an_upgraded_node_gets_the_mark_at_once(cluster: Cluster, way: Any) -> N
         assert commit(items_of('hot', 'take'))[0] == 'refused'
         pose_as_0_15(proxy, False)
         proxy.faults = {'ping': WITHHOLD}
-        assert commit(items_of('hot', 'take')) == OK
+        assert commit(items_of('hot', 'take')) == OK and set(take_marks(proxy)) == {'hot'}
 
 
 @pytest.mark.parametrize('way', [*LIBRARIES, gateway])
