@@ -348,8 +348,9 @@ bool ledger_value_is_cut(const struct ledger *ledger, unsigned value, struct byt
 {
     const size_t end = at - 1 + MARK_SIZE + NUMBER_SIZE;
     const struct bytes next = padding(ledger, value);
+    const size_t size = MIN(next.size, bytes.size - end);
 
-    return next.size > 0 && end < bytes.size && bytes.data[end] != next.data[0];
+    return memcmp(bytes.data + end, next.data, MIN(size, (size_t)NUMBER_SIZE)) != 0;
 }
 
 unsigned ledger_value_find(const struct ledger *ledger, struct bytes bytes)
