@@ -17,6 +17,15 @@ CLIENTS, KEY_SIZE = 51, 16  # as in load.h
 FILL_DEPTH, FILL_BYTES = 16, 64 << 10  # of a pipeline
 
 
+class GeneratorEnded(SystemExit):
+    """Ends the benchmark with a message, unless it is caught."""
+
+    def __init__(self, server: Node) -> None:
+        super().__init__('The load generator has ended. The log of its first server ends with:\n'
+                         f'{server.log_end()}')
+        self.server = server
+
+
 class Generator:
     """`driver` is one of those that load.c lists. Stores with a primary or a leader have it first."""
 
@@ -33,8 +42,7 @@ class Generator:
         print(workload, file=self.process.stdin, flush=True)
         line = self.process.stdout.readline()
         if not line:
-            sys.exit(f'The load generator has ended. The log of its first server ends with:\n'
-                     f'{self.servers[0].log_end()}')
+            raise GeneratorEnded(self.servers[0])
         result: Figures = json.loads(line)
         return result
 

@@ -4,12 +4,17 @@ puts them under load. The cluster that they are given ends them."""
 import pathlib
 import shutil
 import sys
+from collections.abc import Callable
+from typing import TypeVar
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / 'cluster'))
-from generator import Generator  # noqa: E402
+from generator import Generator, GeneratorEnded  # noqa: E402
 from harness.cluster import Cluster, Skipped, wait_until  # noqa: E402
 from harness.redis_port import Error, Server, start_original  # noqa: E402
 from rounds import Figures  # noqa: E402
+
+KVROCKS_REPEATS = 2
+T = TypeVar('T')
 
 
 def wait_replicated(servers: list[Server]) -> None:
@@ -54,6 +59,19 @@ def start_kvrocks(cluster: Cluster) -> list[Server]:
         server.start()
     wait_replicated(servers)
     return servers
+
+
+def repeat_if_kvrocks_fails(measure: Callable[[], T]) -> T:
+    """`measure` must start its own servers. Kvrocks 2.14 sometimes leaves a WAIT unanswered. A timeout is no
+    cure, because its answers can then come out of turn. Any other store's failure ends the benchmark."""
+    for _ in range(KVROCKS_REPEATS):
+        try:
+            return measure()
+        except GeneratorEnded as ended:
+            if ended.server.name != 'Kvrocks':
+                raise
+            print('Kvrocks has failed, so this part begins again with new servers.', file=sys.stderr)
+    return measure()
 
 
 class Peer:

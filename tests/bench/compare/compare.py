@@ -33,7 +33,7 @@ from etcd_peer import start_etcd  # noqa: E402
 from generator import CLIENTS, KEY_SIZE, Generator  # noqa: E402
 from harness.cluster import Node, Skipped  # noqa: E402
 from manual_page import PAGE, publish  # noqa: E402
-from redis_peer import start_kvrocks, start_valkey, wait_replicated  # noqa: E402
+from redis_peer import repeat_if_kvrocks_fails, start_kvrocks, start_valkey, wait_replicated  # noqa: E402
 from report import Results, chart, ratios, summary, table  # noqa: E402
 from rounds import Figures  # noqa: E402
 from servers import servers_of_its_own, start_shoal, tell_step  # noqa: E402
@@ -185,7 +185,7 @@ def compare_writes(arguments: argparse.Namespace) -> None:
 def compare_ycsb(arguments: argparse.Namespace) -> None:
     load = f'{arguments.records:,} records of {VALUE_SIZE:,} B, {CLIENTS} clients'
     conditions = caption(find_versions(), load, arguments)
-    results = measure_ycsb(arguments) | measure_conditional(arguments)
+    results = repeat_if_kvrocks_fails(lambda: measure_ycsb(arguments)) | measure_conditional(arguments)
     filled = textwrap.fill(conditions, 100) + '\n'
     rates = ratios(results, 'rate', 'Ratio of the rates')
     print(table(results), ratios(results, 'cpu', 'Ratio of the CPU times'), rates, filled, sep='\n')

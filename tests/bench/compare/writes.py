@@ -2,6 +2,7 @@
 """The part `writes` of compare.py: each kind of synced write, over the fastest other store's."""
 import argparse
 import contextlib
+import functools
 import os
 import statistics
 from collections.abc import Callable
@@ -13,7 +14,7 @@ from generator import CLIENTS, Generator
 from harness.cluster import Cluster, Node
 from manual_page import markdown
 from mongo_peer import start_mongo
-from redis_peer import start_kvrocks, start_valkey
+from redis_peer import repeat_if_kvrocks_fails, start_kvrocks, start_valkey
 from report import Column, Results, ratio
 from rounds import Figures
 from servers import servers_of_its_own, start_shoal, tell_step
@@ -116,11 +117,14 @@ def take_rounds(rows: dict[str, dict[str, Turn]], arguments: argparse.Namespace)
 
 
 def measure(disk: str, size: int, arguments: argparse.Namespace) -> Results:
-    results: Results = {}
-    for works in GROWING, KNOWN:
+    def measure_list(works: list[Work]) -> Results:
         tell_step(f'{DISKS[disk].lower()}: starting the stores for {works[0].title.lower()}')
         with contextlib.ExitStack() as stack, servers_of_its_own(disk == 'volumes') as cluster:
-            results |= take_rounds(plan(cluster, works, size, arguments, stack), arguments)
+            return take_rounds(plan(cluster, works, size, arguments, stack), arguments)
+
+    results: Results = {}
+    for works in GROWING, KNOWN:
+        results |= repeat_if_kvrocks_fails(functools.partial(measure_list, works))
     return results
 
 
