@@ -70,7 +70,8 @@ def repeat_if_kvrocks_fails(measure: Callable[[], T]) -> T:
         except GeneratorEnded as ended:
             if ended.server.name != 'Kvrocks':
                 raise
-            print('Kvrocks has failed, so this part begins again with new servers.', file=sys.stderr)
+            print(f'{ended}\nKvrocks has failed, so this part begins again with new servers.',
+                  file=sys.stderr)
     return measure()
 
 

@@ -94,12 +94,14 @@ def take_turns(generators: dict[str, Generator], workloads: dict[str, str],
 
 
 def measure_ycsb(arguments: argparse.Namespace) -> Results:
-    with servers_of_its_own() as cluster:
+    with contextlib.ExitStack() as stack, servers_of_its_own() as cluster:
         nodes, peers = start_shoal(cluster), [start_valkey(cluster, 'always'), start_kvrocks(cluster)]
         sizes = arguments.records, VALUE_SIZE
         generators = {'Shoal': Generator('shoal-lww', nodes, *sizes),
                       'Shoal, r=1': Generator('shoal-lww-r1', nodes, *sizes),
                       **{each[0].name: Generator('redis', each, *sizes) for each in peers}}
+        for generator in generators.values():
+            stack.enter_context(generator.process)
         fill({store: each for store, each in generators.items() if store != 'Shoal, r=1'}, conditional=False)
         for servers in peers:
             wait_replicated(servers)
