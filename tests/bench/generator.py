@@ -43,6 +43,9 @@ class Generator:
         line = self.process.stdout.readline()
         if not line:
             raise GeneratorEnded(self.servers[0])
+        for server in self.servers:  # libshoal goes on without a dead node, and the figures would be wrong.
+            if not server.running():
+                sys.exit(f'The server {server.name} has ended. Its log ends with:\n{server.log_end()}')
         result: Figures = json.loads(line)
         return result
 
